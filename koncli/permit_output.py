@@ -58,7 +58,7 @@ def release_shown(
     if outcome == "not-held" and not ignore_not_held:
         raise NotHolder(
             texts[outcome],
-            hint=f"koncli {ref.kind.lower()} status {ref.name} shows the holders; "
+            hint=f"koncli {ref.kind.lower()} status {ref.target} shows the holders; "
             "use --ignore-not-held to accept that nothing is held",
         )
     return texts[outcome], {"holder": holder, "outcome": outcome}

@@ -14,13 +14,14 @@ from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.identity import Kind, ObjectRef, workload_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from konductor_core.flows.scenes import Scene
     from konductor_core.models import Holder, Listener, LockSpec, SemaphoreSpec, Status, Waiter
     from konductor_core.models.gate import GateStatus
+    from konductor_core.models.objects import Named
 
-__all__ = ["Absent", "Held", "Unmet", "Wait", "WaitGraph", "is_lock", "terms", "unmet"]
+__all__ = ["Absent", "Held", "Unmet", "Wait", "WaitGraph", "aliases", "is_lock", "outstanding", "terms", "unmet"]
 
 CONFIRMATION_MS: Final = 1_000
 """Longest time between a grant and its confirmation, which moves the lease's end without being a renewal."""
@@ -206,10 +207,25 @@ class Absent:
         self._missing = known if len(status.missing) >= status.remaining else set[str]()
 
     def has(self, *names: str) -> bool:
-        """Return whether an actor with these names may be missing. A Job's pods have its name and a suffix."""
-        pods = {name.partition("/")[0] for name in names}
-        known = {*names, *pods, *(pod.rpartition("-")[0] for pod in pods)} - {""}
+        """Return whether an actor with these names may be missing."""
+        known = aliases(*names)
         return known.isdisjoint(self._arrived) and not (self._missing and known.isdisjoint(self._missing))
+
+
+def aliases(*names: str) -> set[str]:
+    """Return the names under which an actor may be counted: its own, those of its pod, and that of the pod's Job."""
+    pods = {name.partition("/")[0] for name in names}
+    return {*names, *pods, *(pod.rpartition("-")[0] for pod in pods)} - {""}
+
+
+def outstanding(status: Status | None) -> Sequence[Named]:
+    """Return the known arrivals or members that keep a barrier or a wait group from opening."""
+    match status:
+        case BarrierStatus(phase="Waiting"):
+            return status.missing
+        case WaitGroupStatus(phase="Waiting"):
+            return (*status.members, *(status.missing if status.anonymous else ()))
+    return ()
 
 
 def terms(status: PermitStatus) -> SemaphoreSpec | LockSpec:

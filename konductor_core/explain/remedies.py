@@ -6,6 +6,7 @@ import shlex
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.explain.graph import aliases, outstanding
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.deadlock import Deadlock, Step
     from konductor_core.explain.graph import Held, Wait, WaitGraph
     from konductor_core.models import Status
+    from konductor_core.models.objects import Named
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Remedies", "Remedy"]
@@ -32,6 +34,15 @@ MOST: Final = 8
 
 _SPEC: Final[Mapping[str, str]] = {Kind.SEMAPHORE: " --permits N", Kind.BARRIER: " --expected N"}
 """Options that `create` requires."""
+
+_TERMS: Final = {
+    "ttl": "--ttl",
+    "policy": "--policy",
+    "maxBypass": "--max-bypass",
+    "window": "--window",
+    "keyTTL": "--key-ttl",
+}
+"""Fields of a semaphore's spec, and their options."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,21 +100,20 @@ class Remedies:
             self._add("to prevent it, acquire them in one request, or always in the same order", "acquire", names)
 
     def _undoing(self, step: Step) -> None:
-        name = step.ref.name
+        status, name = self._graph.statuses.get(step.ref), step.ref.target
         if step.held:
             self._freeing(step.held, "")
         if step.how == "missing":
             text = f"let {step.blocker} arrive, if its part is done, or lower what {step.ref.id} expects"
-            self._add(text, "barrier", "arrive", name, *_operand(step.blocker))
+            self._add(text, "barrier", "arrive", name, *_operand(_id_of(step.blocker, status)))
         if step.how == "member":
             text = f"mark {step.blocker} done, if its part is done"
-            self._add(text, "waitgroup", "done", name, *_operand(step.blocker))
+            self._add(text, "waitgroup", "done", name, *_operand(_id_of(step.blocker, status)))
         if step.wait.ref.kind == Kind.GATE:
-            self._add(f"open {step.wait.ref.id} manually", "gate", "open", step.wait.ref.name)
-        status = self._graph.statuses.get(step.ref)
+            self._add(f"open {step.wait.ref.id} manually", "gate", "open", step.wait.ref.target)
         if step.how in {"holds", "ahead"} and step.ref.kind == Kind.SEMAPHORE and isinstance(status, SemaphoreStatus):
             more = str(status.spec.permits + 1)
-            self._changing(status, f"give {step.ref.id} more permits", *_define(status, more))
+            self._changing(status, f"give {step.ref.parent.id} more permits", *_define(status, more))
 
     def _freeing(self, held: Held, when: str) -> None:
         """Add the command that ends a lease. Its holder continues, and learns of the loss at its next renewal."""
@@ -131,45 +141,65 @@ class Remedies:
     def of_object(self, ref: ObjectRef) -> None:
         """Add the ways to free or open an object."""
         status = self._graph.statuses.get(ref)
-        kind, name = ref.kind, ref.target
         match status:
             case None:
-                self._add(
-                    f"create {ref.id}, or apply its manifest", kind.lower(), f"create {name}{_SPEC.get(kind, '')}"
-                )
+                options = _SPEC.get(ref.kind, "") + (" --keyed" if ref.key else "")
+                text = f"create {ref.parent.id}, or apply its manifest"
+                self._add(text, ref.kind.lower(), "create", ref.name + options)
             case SemaphoreStatus() if not status.spec.permits:
-                self._changing(status, f"give {ref.id} permits again", *_define(status, "N"))
+                self._changing(status, f"give {ref.parent.id} permits again", *_define(status, "N"))
             case OnceStatus() if status.phase == "Pending":
-                self._add("run it", "once", "run", name, "--", "COMMAND")
+                self._add("run it", "once", "run", ref.target, "--", "COMMAND")
             case PermitStatus():
                 for held in self._graph.held[ref][:2]:
                     self._freeing(held, ", if it is gone or stuck")
             case BarrierStatus():
                 self._barrier(status)
             case WaitGroupStatus():
-                if status.phase == "Waiting":
-                    self._add("mark members done, if their part is done", "waitgroup", "done", name, "MEMBER")
+                self._waitgroup(status)
             case GateStatus():
                 self._gate(status)
 
+    def of_participant(self, ref: ObjectRef, who: Named) -> None:
+        """Add the command that counts one for which a barrier or a wait group waits."""
+        verb, act = ("arrive", "arrive for it") if ref.kind == Kind.BARRIER else ("done", "mark it done")
+        text = f"check {who.shown}; {act}, if its part is done"
+        self._add(text, ref.kind.lower(), verb, ref.target, *_operand(who.id))
+
     def _barrier(self, status: BarrierStatus) -> None:
+        name = status.ref.target
         if status.phase == "Failed":
-            self._add("once the cause is fixed, reset it and start the jobs again", "barrier", "reset", status.name)
+            self._add("once the cause is fixed, reset it and start the jobs again", "barrier", "reset", name)
         elif status.phase == "Waiting":
             for each in status.missing[:2]:
-                text = f"check {each.shown}; arrive for it, if its part is done"
-                self._add(text, "barrier", "arrive", status.name, *_operand(each.id))
+                self.of_participant(status.ref, each)
             if status.remaining > len(status.missing):
                 text = "check the jobs that should have arrived; arrive for one whose part is done"
-                self._add(text, "barrier", "arrive", status.name, "ID")
+                self._add(text, "barrier", "arrive", name, "ID")
+
+    def _waitgroup(self, status: WaitGroupStatus) -> None:
+        for each in outstanding(status)[:2]:
+            self.of_participant(status.ref, each)
+        if status.anonymous > len(status.missing):
+            self._add("mark members done, if their part is done", "waitgroup", "done", status.ref.target, "MEMBER")
 
     def _gate(self, status: GateStatus) -> None:
+        name = status.ref.target
         if status.override == "Closed":
-            self._add("let its conditions decide again", "gate", "auto", status.name)
+            self._add("let its conditions decide again", "gate", "auto", name)
         elif status.phase == "Failed":
-            self._add("once the cause is fixed, reset it", "gate", "reset", status.name)
+            self._add("once the cause is fixed, reset it", "gate", "reset", name)
         if status.phase != "Open":
-            self._add("open it manually", "gate", "open", status.name)
+            self._add("open it manually", "gate", "open", name)
+
+
+def _id_of(actor: str, status: Status | None) -> str:
+    """Return the ID under which an actor will be counted. Under another one it would count twice."""
+    for names in ({actor}, aliases(actor)):
+        for each in outstanding(status):
+            if names & {each.id, each.name}:
+                return each.id
+    return actor
 
 
 def _operand(name: str) -> tuple[str, ...]:
@@ -180,6 +210,7 @@ def _operand(name: str) -> tuple[str, ...]:
 def _define(status: SemaphoreStatus, permits: str) -> tuple[str, ...]:
     """Return the arguments that change a semaphore's permits and keep the rest."""
     shown = status.spec.to_dict()
-    terms = ("--ttl", shown["ttl"], "--policy", shown["policy"], "--max-bypass", shown["maxBypass"])
+    terms = [word for name, option in _TERMS.items() if shown.get(name) for word in (option, shown[name])]
+    terms += ["--keyed"] if status.spec.keyed else []
     labels = [word for key, value in status.labels.items() for word in ("-l", shlex.quote(f"{key}={value}"))]
     return ("semaphore", "create", status.name, "--permits", permits, *terms, *labels)

@@ -92,7 +92,7 @@ def arrive(
     answer = yield from call_when_created(keys, call, exist_ms)
     code, _, epoch, cycle, arrived, expected, _, phase, reason = answer.reply
     if code == Code.FAILED:
-        raise BarrierFailed(f"{keys.id} has failed: {reason}", hint=f"koncli {keys.id.replace('/', ' reset ')}")
+        raise BarrierFailed(f"{keys.id} has failed: {reason}", hint=f"koncli barrier reset {keys.target}")
     check_replicas(answer, replicas, f"the arrival at {keys.id}", "arrive again under the same id")
     return Arrived(
         counted=code == Code.ARRIVED,

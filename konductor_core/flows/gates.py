@@ -74,7 +74,7 @@ class _Wait(Wait[Passed]):
         if unattended:
             return (
                 f"{count}/{target} met, but its conditions were not evaluated for {about(UNATTENDED_AFTER)}: "
-                f"is the controller running? To open it manually: koncli gate open {self.keys.name}"
+                f"is the controller running? To open it manually: koncli gate open {self.keys.target}"
             )
         return f"{count}/{target} met" + (f", {reason}" if reason else "")
 

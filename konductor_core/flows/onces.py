@@ -94,7 +94,7 @@ def _refusal(keys: ObjectKeys, holder: str, code: Any, executor: str) -> Konduct
         return AlreadyDone(f"{keys.id} was done by {executor}")
     if code == Code.LOST:
         return LeaseLost(f"{holder} does not run {keys.id}: its lease has ended or has another token")
-    return NotHolder(f"{holder} does not run {keys.id}", hint=f"koncli {keys.id.replace('/', ' begin ')}")
+    return NotHolder(f"{holder} does not run {keys.id}", hint=f"koncli once begin {keys.target}")
 
 
 def wait(keys: ObjectKeys, timeout_ms: int | None, *, must_exist: bool = False, who: str = "") -> Flow[Done]:

@@ -426,7 +426,7 @@ def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
     if reply.code == Code.ABSENT:
         return absent(request.named(name))
     if reply.code == Code.DONE:
-        return AlreadyDone(f"{name} is done already", hint=f"koncli {name.replace('/', ' status ')} says by whom")
+        return AlreadyDone(f"{name} is done already", hint=f"koncli {name.replace('/', ' status ', 1)} says by whom")
     if reply.code == Code.IMPOSSIBLE:
         permits = f"{reply.permits} permit{'s' if reply.permits > 1 else ''}"
         return Impossible(f"{name} has {permits}: {_most(request, name)} can never be granted")

@@ -1,0 +1,111 @@
+"""The commands that explanations and errors offer do what they say when they are run, also for keys."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import pytest
+
+from konductor_core.flows import upkeep
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.identity import Kind
+from tests.servers import until
+
+if TYPE_CHECKING:
+    from tests.cli.running import Cli, Running
+
+KEY, WRITTEN = "eu/last night", "eu/last%20night"
+
+
+def waiter(cli: Cli, *arguments: str, name: str = "loader") -> Running:
+    """Start a command as a pod of this name, and wait until it waits."""
+    started = cli.start(*arguments, KONDUCTOR_HOLDER=name, POD_NAME=name)
+    until(lambda: name in cli.k.stuck().pods, f"{name} waits", timeout=30)
+    return started
+
+
+def remedy(cli: Cli, verb: str, subject: str = "loader") -> None:
+    """Run the command with this verb that the explanation offers. A number that it leaves open is 1."""
+    (command,) = [each.command for each in cli.k.explain(subject).remedies if f" {verb} " in each.command]
+    done = cli.shell(command.replace(" N ", " 1 "))
+    assert done.code == 0, (command, done.err)
+
+
+def test_an_offered_arrival_opens_the_run_that_is_waited_for(cli: Cli) -> None:
+    cli.k.barrier("extracted").define(1, keyed=True)
+    waiting = waiter(cli, "barrier", "wait", f"extracted/{WRITTEN}")
+    remedy(cli, "arrive")
+    assert waiting.end().code == 0
+
+
+def test_an_offered_command_opens_the_key_of_a_gate(cli: Cli) -> None:
+    cli.ok("gate", "create", "approved", "--keyed")
+    waiting = waiter(cli, "gate", "wait", f"approved/{WRITTEN}")
+    remedy(cli, "open")
+    assert waiting.end().code == 0
+
+
+def test_an_offered_command_names_the_member_that_is_not_done(cli: Cli) -> None:
+    cli.ok("waitgroup", "create", "shards", "--keyed")
+    cli.ok("waitgroup", "add", f"shards/{WRITTEN}", "shard 7")
+    waiting = waiter(cli, "waitgroup", "wait", f"shards/{WRITTEN}")
+    remedy(cli, "done")
+    assert waiting.end().code == 0
+
+
+def test_a_missing_object_is_created_with_keys_if_a_key_is_waited_for(cli: Cli) -> None:
+    waiting = waiter(cli, "semaphore", "acquire", f"api/{WRITTEN}", "--wait")
+    remedy(cli, "create")
+    assert waiting.end().code == 0
+
+
+@pytest.mark.parametrize(
+    "options, target",
+    [
+        ("--window=1h", "api"),
+        ("--keyed --key-ttl=3h --ttl=7m --policy=Backfill --max-bypass=9s -l team=data", f"api/{WRITTEN}"),
+    ],
+)
+def test_offered_permits_change_nothing_else_of_a_semaphore(cli: Cli, options: str, target: str) -> None:
+    cli.ok("semaphore", "create", "api", "--permits=0", *options.split())
+    before = cli.k.semaphore("api").status()
+    waiting = waiter(cli, "semaphore", "acquire", target, "--wait")
+    remedy(cli, "create")
+    after = cli.k.semaphore("api").status()
+    assert (after.spec, after.labels) == (replace(before.spec, permits=1), before.labels)
+    assert waiting.end().code == 0
+
+
+def test_a_pod_that_was_arrived_for_in_a_deadlock_does_not_count_again_at_its_end(cli: Cli) -> None:
+    cli.k.barrier("extracted").define(2, keyed=True)
+    cli.k.mutex("table").define()
+    cli.k.mutex("table").lock(holder="loader")
+    waiter(cli, "barrier", "wait", f"extracted/{WRITTEN}")
+    waiter(cli, "mutex", "lock", "table", name="extract-x7k2p")
+    cli.k.driver.run(upkeep.expect(ObjectKeys("etl", Kind.BARRIER, "extracted", KEY), {"uid": "extract"}))
+    assert cli.k.explain("loader").deadlock
+    remedy(cli, "arrive")
+    night = cli.k.barrier("extracted", key=KEY)
+    night.arrive("uid")
+    assert night.status().arrived == 1
+
+
+def test_the_hint_of_a_failed_run_resets_that_run_only(cli: Cli) -> None:
+    cli.k.barrier("extracted").define(1, keyed=True, timeout="1s")
+    cli.k.barrier("extracted", key="tonight").arrive("orders")
+    assert "has failed" in cli("barrier", "wait", f"extracted/{WRITTEN}").err
+    hint = cli("barrier", "arrive", f"extracted/{WRITTEN}", "orders").err.partition("hint: ")[2]
+    assert cli.shell(hint).code == 0, hint
+    assert hint == f"koncli barrier reset extracted/{WRITTEN}\n"
+    assert cli.k.barrier("extracted", key="tonight").status().arrived == 1
+
+
+def test_hints_name_the_key_that_the_error_is_about(cli: Cli) -> None:
+    for kind in ("once", "mutex"):
+        cli.ok(kind, "create", "load", "--keyed")
+    target = f"load/{WRITTEN}"
+    cli.ok("mutex", "lock", target, "--holder=first")
+    assert f"koncli mutex status {target} shows" in cli("mutex", "unlock", target, "--holder=second").err
+    cli.ok("once", "begin", target, "--holder=first")
+    assert f"koncli once begin {target}\n" in cli("once", "complete", target, "--holder=second").err
