@@ -13,7 +13,7 @@ local function count_arrival(object, id)
   elseif object.state.phase == 'Open' and arrived(object) >= number(object, 'expected') then
     return OPEN
   end
-  add_arrival(object, id, ARGV[3])
+  add_arrival(object, id, known_as(object, id, ARGV[3]))
   return ARRIVED
 end
 

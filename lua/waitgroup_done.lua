@@ -25,7 +25,8 @@ local function finish_members(object, member, count)
     if member ~= '' then
       call('ZADD', object.finished, text(NOW), member)
     end
-    record(object, 'finished', member, '', text(count), 'counter=' .. text(counter(object)), ARGV[4])
+    local name = known_as(object, member, ARGV[4])
+    record(object, 'finished', member, '', text(count), 'counter=' .. text(counter(object)), name)
     if counter(object) == 0 then
       end_round(object)
     end

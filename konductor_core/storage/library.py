@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_c1f3917afd"
+NAME: Final = "konductor_dd6d792e0b"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -47,8 +47,8 @@ OPERATIONS: Final = (
     "waitgroup_wait",
 )
 SOURCE: Final = """\
-#!lua name=konductor_c1f3917afd
-local LIBRARY = 'konductor_c1f3917afd'
+#!lua name=konductor_dd6d792e0b
+local LIBRARY = 'konductor_dd6d792e0b'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -2801,6 +2801,17 @@ local function append_coming(reply, object, come)
     end
   end
 end
+local function known_as(object, id, given)
+  if given and given ~= '' then
+    return given
+  end
+  for _, pod in ipairs(members(object.coming, 0, COMING_SHOWN)) do
+    if string.sub(pod, 1, #id + 1) == id .. '\\n' then
+      return string.sub(pod, #id + 2)
+    end
+  end
+  return ''
+end
 local function snapshot(object, head, zset, limit, waiters_limit, come)
   local fields = read_fields(object.meta)
   head[#head + 1] = #fields / 2
@@ -2989,7 +3000,7 @@ local function count_arrival(object, id)
   elseif object.state.phase == 'Open' and arrived(object) >= number(object, 'expected') then
     return 'open'
   end
-  add_arrival(object, id, ARGV[3])
+  add_arrival(object, id, known_as(object, id, ARGV[3]))
   return 'arrived'
 end
 local function arrive(object, request, id)
@@ -3254,7 +3265,8 @@ local function finish_members(object, member, count)
     if member ~= '' then
       call('ZADD', object.finished, text(NOW), member)
     end
-    record(object, 'finished', member, '', text(count), 'counter=' .. text(counter(object)), ARGV[4])
+    local name = known_as(object, member, ARGV[4])
+    record(object, 'finished', member, '', text(count), 'counter=' .. text(counter(object)), name)
     if counter(object) == 0 then
       end_round(object)
     end

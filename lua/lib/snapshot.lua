@@ -31,6 +31,19 @@ local function append_coming(reply, object, come)
   end
 end
 
+-- Returns the `given` name of an id, else that of the pod which is known to arrive under it: a user arrives for it.
+local function known_as(object, id, given)
+  if given and given ~= '' then
+    return given
+  end
+  for _, pod in ipairs(members(object.coming, 0, COMING_SHOWN)) do
+    if string.sub(pod, 1, #id + 1) == id .. '\n' then
+      return string.sub(pod, #id + 2)
+    end
+  end
+  return ''
+end
+
 local function snapshot(object, head, zset, limit, waiters_limit, come)
   local fields = read_fields(object.meta)
   head[#head + 1] = #fields / 2

@@ -69,6 +69,19 @@ def test_pods_that_are_known_to_come_are_missing_until_they_have(bench: Bench) -
     assert barrier.status().missing == ()
 
 
+def test_a_pod_keeps_its_name_when_a_user_arrives_for_it(bench: Bench) -> None:
+    barrier, group = bench.k.barrier("b"), bench.k.waitgroup("g")
+    barrier.define(expected=3)
+    group.define()
+    group.add(count=2)
+    for kind, name in ((Kind.BARRIER, "b"), (Kind.WAITGROUP, "g")):
+        expect(bench, kind, name, uid10="extract-10", uid1="extract-1")
+    barrier.arrive("uid1")
+    group.done("uid1")
+    assert [each.shown for each in barrier.status().arrivals] == ["extract-1"]
+    assert [each.who for each in group.events() if each.type == "finished"] == ["extract-1"]
+
+
 def test_a_wait_names_the_last_that_are_missing_if_all_are_known(any_server: Server) -> None:
     said: queue.Queue[str] = queue.Queue()
     with Konductor(any_server.url, namespace="etl") as k:
