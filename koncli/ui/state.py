@@ -82,10 +82,9 @@ class State:
 
     @cached_property
     def names(self) -> frozenset[str]:
-        """All names that have a page: objects, holders, pods, arrivals and members."""
-        parts = [getattr(status, name, ()) for status in self.scene.statuses for name in ("arrivals", "members")]
+        """All names that have a page: objects, holders, pods, members, and arrivals, also missing ones."""
         past = self.past.names() if self.histories else ()
-        return frozenset({*self.objects, *self.graph.names(), *past, *(each.shown for part in parts for each in part)})
+        return frozenset({*self.objects, *self.graph.names(), *past, *(each.who.shown for each in self.graph.parts())})
 
     @cached_property
     def objects(self) -> frozenset[str]:

@@ -149,8 +149,9 @@ class Chain:
             case BarrierStatus():
                 self._missing_arrivals(status, depth)
             case WaitGroupStatus():
-                for member in status.members[:HOLDERS_SHOWN]:
-                    self._follow(member.id, depth)
+                members = {wait.root for wait in self._graph.waits_of_members(status)}
+                for member in sorted(members)[:HOLDERS_SHOWN]:
+                    self._follow(member, depth)
             case GateStatus():
                 self._conditions(status, depth)
 

@@ -213,13 +213,19 @@ class Reduction:
         if isinstance(status, BarrierStatus) and status.phase == "Waiting":
             found, how = self._missing_arrivals(status, ref, wait.ref), "missing"
         elif isinstance(status, WaitGroupStatus):
-            members = {each.id for each in status.members}
-            found, how = [each for each in self.graph.waits() if members & {each.holder, self.actor(each)}], "member"
+            found, how = self._members(status), "member"
         else:
             return
         for each in found:
             if self._blocks(wait, self.actor(each)):
                 yield Step(wait, self.actor(each), how, ref)
+
+    def _members(self, status: WaitGroupStatus) -> list[Wait]:
+        """Return the waits of a wait group's members."""
+        key = (status.ref, status.ref)
+        if key not in self._missing:
+            self._missing[key] = self.graph.waits_of_members(status)
+        return self._missing[key]
 
     def _missing_arrivals(self, status: BarrierStatus, barrier: ObjectRef, waited_for: ObjectRef) -> list[Wait]:
         """Return waits that may prevent arrivals: those blocked by the barrier's waiters, directly or not.

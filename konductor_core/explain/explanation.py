@@ -10,9 +10,9 @@ from konductor_core.explain.chain import Chain, Link
 from konductor_core.explain.deadlock import Deadlock, find_deadlock
 from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.remedies import Remedies, Remedy
-from konductor_core.explain.sentences import deadlocked
+from konductor_core.explain.sentences import deadlocked, taking_part
 from konductor_core.values.durations import rfc3339
-from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
     from konductor_core.flows.scenes import Scene
@@ -98,7 +98,7 @@ def explain(scene: Scene, what: str) -> Explanation:
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:
     """Explain as `explain` does, from a graph that exists. With `is_holder`, no object is meant that is called so."""
     ref = None if is_holder else ref_of(what, graph.namespace)
-    chain = Chain(graph)
+    chain, remedies = Chain(graph), Remedies(graph)
     if ref in graph.refs() and ref is not None:
         subject = ref.id
         asked = graph.waiting_for(ref)
@@ -107,12 +107,11 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
         subject = what
         holders = sorted(graph.names().get(what, ()))
         if not holders:
-            _counted_only(graph, what, chain, ref)
+            _parts_only(graph, what, chain, remedies, ref)
         for holder in holders:
             chain.holder(holder)
         asked = [wait for holder in holders for wait in graph.waits_of(holder)]
     deadlock = find_deadlock(graph, asked)
-    remedies = Remedies(graph)
     if deadlock:
         remedies.of_deadlock(deadlock)
     elif asked:
@@ -129,15 +128,15 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
     )
 
 
-def _counted_only(graph: WaitGraph, what: str, chain: Chain, ref: ObjectRef | None) -> None:
-    """Note where a name was counted that neither holds nor waits. Raises `NotFound` if it was not."""
-    counted = [
-        f"it has arrived at {each.id}" if each.kind == Kind.BARRIER else f"it is a member of {each.id}, not done yet"
-        for each in graph.counted(what)
-    ]
-    if not counted:
+def _parts_only(graph: WaitGraph, what: str, chain: Chain, remedies: Remedies, ref: ObjectRef | None) -> None:
+    """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
+    parts = graph.parts_of(what)
+    if not parts:
         raise _unknown(graph, what, ref)
-    chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(counted)}", what)
+    chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
+    for part in parts:
+        if not part.has_arrived:
+            remedies.of_participant(part.ref, part.who)
 
 
 def _unknown(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:

@@ -14,14 +14,26 @@ from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.identity import Kind, ObjectRef, workload_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from konductor_core.flows.scenes import Scene
     from konductor_core.models import Holder, Listener, LockSpec, SemaphoreSpec, Status, Waiter
     from konductor_core.models.gate import GateStatus
     from konductor_core.models.objects import Named
 
-__all__ = ["Absent", "Held", "Unmet", "Wait", "WaitGraph", "aliases", "is_lock", "outstanding", "terms", "unmet"]
+__all__ = [
+    "Absent",
+    "Held",
+    "Part",
+    "Unmet",
+    "Wait",
+    "WaitGraph",
+    "aliases",
+    "is_lock",
+    "outstanding",
+    "terms",
+    "unmet",
+]
 
 CONFIRMATION_MS: Final = 1_000
 """Longest time between a grant and its confirmation, which moves the lease's end without being a renewal."""
@@ -79,6 +91,20 @@ class Wait:
     def actor(self) -> str:
         """The pod that waits, if known, else the holder."""
         return self.pod or self.root
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """The part that a pod, a Job or another name has in a barrier or a wait group."""
+
+    ref: ObjectRef
+    who: Named
+    has_arrived: bool
+
+    @property
+    def names(self) -> set[str]:
+        """The ID, and the name that is shown."""
+        return {self.who.id, self.who.shown}
 
 
 class WaitGraph:
@@ -178,19 +204,25 @@ class WaitGraph:
                 found[name].add(each.holder)
         return found
 
-    def counted(self, name: str) -> list[ObjectRef]:
-        """Return the barriers at which a name has arrived, and the wait groups of which it is an open member."""
-        found: list[ObjectRef] = []
+    def parts(self) -> Iterator[Part]:
+        """Yield the arrivals at barriers, and those for which barriers and wait groups still wait."""
         for ref, status in self.statuses.items():
             if isinstance(status, BarrierStatus):
-                ids = [text for each in status.arrivals for text in (each.id, each.name)]
-            elif isinstance(status, WaitGroupStatus):
-                ids = [text for each in status.members for text in (each.id, each.name)]
-            else:
-                continue
-            if name in ids:
-                found.append(ref)
-        return found
+                yield from (Part(ref, each, has_arrived=True) for each in status.arrivals)
+            yield from (Part(ref, each, has_arrived=False) for each in outstanding(status))
+
+    def parts_of(self, name: str) -> list[Part]:
+        """Return the parts that a name has, one for each object. A pod has those that its Job has yet to do."""
+        found: dict[ObjectRef, Part] = {}
+        for part in self.parts():
+            if part.names & ({name} if part.has_arrived else {name, workload_of(name)}):
+                found.setdefault(part.ref, part)
+        return list(found.values())
+
+    def waits_of_members(self, status: WaitGroupStatus) -> list[Wait]:
+        """Return the waits of those for which a wait group waits."""
+        members = {text for each in outstanding(status) for text in (each.id, each.name)}
+        return [wait for wait in self.waits() if not members.isdisjoint(aliases(wait.holder, wait.actor))]
 
     def refs(self) -> list[ObjectRef]:
         """Return all objects: existing ones, and absent ones that are waited for."""

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from konductor_core.explain.deadlock import Deadlock, Step
-    from konductor_core.explain.graph import Held, Wait, WaitGraph
+    from konductor_core.explain.graph import Held, Part, Wait, WaitGraph
     from konductor_core.models.gate import GateStatus
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["ahead", "amount", "deadlocked", "holding", "named", "reason", "standing", "waiting"]
+__all__ = ["ahead", "amount", "deadlocked", "holding", "named", "reason", "standing", "taking_part", "waiting"]
 
 NAMES_SHOWN = 5
 
@@ -128,6 +128,13 @@ def _until(graph: WaitGraph, held: Held) -> str:
         return f"the lease has no end: it lasts until it is released{gone}"
     left = about(max(0, lease.expires_ms - graph.now_ms))
     return f"the lease expires in {left}, " + ("and was renewed so far" if held.renewed else "unless it is renewed")
+
+
+def taking_part(part: Part) -> str:
+    """Describe the part that a pod has in a barrier or a wait group."""
+    if part.ref.kind == Kind.WAITGROUP:
+        return f"it is a member of {part.ref.id}, not done yet"
+    return f"it has arrived at {part.ref.id}" if part.has_arrived else f"it is missing at {part.ref.id}"
 
 
 def standing(graph: WaitGraph, ref: ObjectRef) -> str:

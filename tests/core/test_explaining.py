@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -285,3 +286,18 @@ def test_one_that_has_arrived_and_wants_nothing_more_is_known() -> None:
     found = told("x", barrier("b", 2, ("x",)))
     assert lines(found) == ["x waits for nothing and holds nothing; it has arrived at barrier/b"]
     assert (found.waiting, found.deadlock, found.remedies) == (False, None, ())
+
+
+@pytest.mark.parametrize("name", ["extract", "extract-x7k2p"])
+def test_a_job_that_a_barrier_misses_is_known_and_so_is_its_pod(name: str) -> None:
+    found = told(name, barrier("b", 2, ("x",), missing=(Missing("uid", "extract"),)))
+    assert lines(found) == [f"{name} waits for nothing and holds nothing; it is missing at barrier/b"]
+    assert commands(found) == ["koncli barrier arrive b uid"]
+
+
+def test_the_chain_continues_with_the_pod_of_a_job_that_a_wait_group_waits_for() -> None:
+    shards = replace(group((), 1, ("w",)), missing=(Missing("uid", "shard"),))
+    found = told("w", shards, mutex("m", "w", "shard-x7k2p"))
+    assert lines(found)[1].startswith("  shard-x7k2p has waited for mutex/m")
+    assert found.summary.startswith("likely a deadlock: w waits for waitgroup/g, of which shard-x7k2p is a member")
+    assert "koncli waitgroup done g uid" in commands(found)

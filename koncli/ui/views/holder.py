@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from koncli.ui.views.objects import explained
 from konductor_core.errors import NotFound
 from konductor_core.explain.deeds import deed
-from konductor_core.explain.sentences import amount, reason
+from konductor_core.explain.sentences import amount, reason, taking_part
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,6 +36,6 @@ def view(state: State, name: str, runnable: Callable[[str], str]) -> dict[str, A
         "name": name,
         "held": [(each, amount(each.ref.kind, each.lease.permits, each.lease.mode)) for each in held.values()],
         "waits": [(each, reason(graph, each)) for each in waits.values()],
-        "counted": graph.counted(name),
+        "taking_part": [taking_part(each) for each in graph.parts_of(name)] if held or waits else (),
         "past": [(each, deed(graph, each)) for each in reversed(past[-DEEDS_SHOWN:])],
     }
