@@ -58,16 +58,19 @@ class Access:
 
 
 def _is_own(request: web.Request) -> bool:
-    """Return whether this user, or root, has the other end of the connection. Without that knowledge, return true."""
-    own = os.getuid()
-    if not own or request.transport is None:
+    """Return whether this user, or root, has the other end of the connection. Without that knowledge, return true.
+
+    Under sudo, the browser is that of the user who called it.
+    """
+    if request.transport is None:
         return True
+    users = {None, "0", str(os.getuid()), os.environ.get("SUDO_UID")}
     peer, here = map(request.transport.get_extra_info, ("peername", "sockname"))
-    return peer is None or _owner_of(_written(*peer), _written(*here)) in {None, 0, own}
+    return peer is None or _owner_of(_written(*peer), _written(*here)) in users
 
 
-def _owner_of(near: str, far: str) -> int | None:
-    """Return the user of the socket that is connected from `near` to `far`, or None if the system hides it.
+def _owner_of(near: str, far: str) -> str | None:
+    """Return the uid of the socket that is connected from `near` to `far`, or None if the system hides it.
 
     Both addresses count whole. A closed connection between the same ports is listed as one of root.
     """
@@ -76,7 +79,7 @@ def _owner_of(near: str, far: str) -> int | None:
             for line in path.read_text(encoding="ascii").splitlines()[1:]:
                 _, local, remote, _, _, _, _, user, *_ = line.split()
                 if local.endswith(near) and remote.endswith(far):  # the second file has 12 bytes before it
-                    return int(user)
+                    return user
     return None
 
 

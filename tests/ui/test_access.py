@@ -67,12 +67,13 @@ def test_a_request_that_cannot_be_read_leaves_no_trace_on_the_terminal(cli: Cli)
     assert "Error" not in served.process.end(signal.SIGINT).err
 
 
-def test_another_user_of_the_machine_is_refused_even_with_the_secret(cli: Cli) -> None:
+@pytest.mark.parametrize("with_sudo", [False, True])
+def test_another_user_of_the_machine_is_refused_even_with_the_secret(cli: Cli, *, with_sudo: bool) -> None:
     if os.getuid():
         needs.skip("root", "sudo")
     curl, setpriv = needs.program("curl"), needs.program("setpriv")
     # Only its real user matters here. As the effective one, root may read koncli's files.
-    served = serve(cli, under=(setpriv, f"--ruid={OTHER}"))
+    served = serve(cli, SUDO_UID=str(OTHER)) if with_sudo else serve(cli, under=(setpriv, f"--ruid={OTHER}"))
 
     def status(user: int, *options: str) -> str:
         command = [curl, "-s", "-o", os.devnull, "-w", "%{http_code}", *options, served.address]
