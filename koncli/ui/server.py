@@ -28,7 +28,10 @@ if TYPE_CHECKING:
 __all__ = ["Server", "serve"]
 
 TICK: Final = 10.0
-"""Seconds between two renderings without a change, which move the durations in sentences on."""
+"""Seconds between two renderings without a change, which move the durations in sentences on.
+
+`SILENCE` of the page's script is longer.
+"""
 
 FRAME: Final = 0.4
 """Least seconds between two renderings of a page."""
@@ -149,7 +152,7 @@ class Server:
                     await response.write(f"data: {data}\n\n".encode())
                     sent = page
                 else:
-                    await response.write(b":\n\n")  # fails once the browser has closed the page
+                    await response.write(b"event: same\ndata:\n\n")  # tells the page that it is current
                 await asyncio.sleep(FRAME)
                 with suppress(TimeoutError):
                     await asyncio.wait_for(changed.wait(), TICK if page.is_complete else RETRY)

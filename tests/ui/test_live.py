@@ -11,7 +11,8 @@ from playwright.sync_api import expect
 
 from konductor_core.client import Konductor
 from tests.proxy import Proxy
-from tests.servers import free_port
+from tests.servers import free_port, until
+from tests.ui import night
 from tests.ui.serving import deadlock, queue, serve
 
 if TYPE_CHECKING:
@@ -52,6 +53,15 @@ def test_the_holder_of_a_lock_is_a_link_in_the_overview(cli: Cli, page: Page) ->
     page.goto(serve(cli).page("/etl"))
     page.get_by_role("link", name="worker").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("worker")
+
+
+def test_a_pod_that_a_barrier_misses_is_a_link_to_the_command_that_arrives_for_it(cli: Cli, page: Page) -> None:
+    night.build(cli.k)
+    page.goto(serve(cli).page("/etl"))
+    page.get_by_role("link", name=night.LATE).click()
+    expect(page.get_by_role("main")).to_contain_text("it is missing at barrier/extract-complete")
+    assert cli.shell(page.locator(".command code").inner_text()).code == 0
+    expect(page.get_by_role("main")).to_contain_text("it has arrived at barrier/extract-complete")
 
 
 def test_a_page_shows_durations_before_it_is_painted(cli: Cli, page: Page) -> None:
@@ -216,3 +226,23 @@ def test_an_open_page_says_when_koncli_has_ended_and_follows_the_next_one(
     cli.k.mutex("orders").define()
     expect(page.get_by_role("link", name="mutex/orders")).to_be_visible()
     faults.clear()  # browsers report the connections that failed
+
+
+def test_an_open_page_says_that_it_is_old_while_koncli_is_suspended(cli: Cli, page: Page) -> None:
+    served = serve(cli)
+    page.clock.install()
+    page.goto(served.page("/etl"))
+    cli.k.mutex("orders").define()
+    expect(page.get_by_role("link", name="mutex/orders")).to_be_visible()
+
+    def is_old_later() -> bool:
+        page.clock.fast_forward(20_000)
+        return "koncli ui does not answer" in page.locator("#notice").inner_text()
+
+    served.process.process.send_signal(signal.SIGSTOP)
+    try:
+        until(is_old_later, "the page says so")  # an event may have been on its way
+    finally:
+        served.process.process.send_signal(signal.SIGCONT)
+    cli.k.mutex("orders").delete()
+    expect(page.locator("#notice")).to_be_empty()

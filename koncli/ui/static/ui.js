@@ -1,9 +1,13 @@
 // Shows each page as the server renders it, and applies every new rendering to the document: only what differs changes.
 "use strict";
 
+const SILENCE = 15000; // ms without an event after which the page is old. The server sends one every 10 s.
+const NO_ANSWER = "koncli ui does not answer. This is the last known state.";
+
 const page = document.getElementById("page");
 const notice = document.getElementById("notice");
 let stream = null;
+let silence = 0; // the timer of the next event
 let typing = 0; // the timer of a change of the filter
 let ahead = 0; // the server's clock less this one, in ms
 
@@ -24,13 +28,16 @@ addEventListener("storage", (event) => event.key === "secret" && show());
 // Follows the page of the present address. One that the user has opened begins at `top`, with the focus on its content.
 function show(top = null) {
   clearTimeout(typing);
-  stream?.close();
+  stop();
   const source = new URL(location);
   source.searchParams.set("secret", localStorage.getItem("secret") ?? "");
   source.hash = "";
   stream = new EventSource(source);
+  expectEvent();
   stream.onopen = () => say("");
+  stream.addEventListener("same", heard);
   stream.onmessage = (event) => {
+    heard();
     const { title, html } = JSON.parse(event.data);
     const next = new DOMParser().parseFromString(`<div>${html}</div>`, "text/html").body.firstChild;
     setClock(next);
@@ -46,13 +53,30 @@ function show(top = null) {
       scrollTo(0, top);
       top = null;
     }
-    if (document.hidden) stream.close(); // a tab that was opened in the background
+    if (document.hidden) stop(); // a tab that was opened in the background
   };
   stream.onerror = () => {
+    clearTimeout(silence);
     say(stream.readyState === EventSource.CLOSED
       ? "This page opens with the address that koncli ui has printed: run koncli ui, or open its address again."
-      : "koncli ui does not answer. This is the last known state.");
+      : NO_ANSWER);
   };
+}
+
+function stop() {
+  clearTimeout(silence);
+  stream?.close();
+}
+
+// A koncli that is suspended, or behind a broken tunnel, keeps its connection open.
+function expectEvent() {
+  clearTimeout(silence);
+  silence = setTimeout(() => say(NO_ANSWER), SILENCE);
+}
+
+function heard() {
+  if (notice.textContent === NO_ANSWER) say("");
+  expectEvent();
 }
 
 function say(text) {
@@ -60,7 +84,7 @@ function say(text) {
 }
 
 // A hidden page costs nothing, and browsers allow few streams at a time.
-document.addEventListener("visibilitychange", () => document.hidden ? stream?.close() : show());
+document.addEventListener("visibilitychange", () => document.hidden ? stop() : show());
 
 // ------------------------------------------------------------------ the document
 
