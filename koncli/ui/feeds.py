@@ -14,7 +14,7 @@ from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable, Unreadable
-from konductor_core.flows.scenes import OBJECTS_READ, Awaited, read_awaited, read_object
+from konductor_core.flows.scenes import Awaited, read_awaited, read_object
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -34,6 +34,9 @@ REST: Final = 5.0
 FIRST_READ: Final = 0.25
 """Seconds from the start of a feed in which pages wait for all objects. Then they show those that were read."""
 
+OBJECTS: Final = 5_000
+"""Objects that are read at the start: a namespace's default quota. Others are read when they change or are named."""
+
 KEYS: Final = 50
 """Keys of one object that its page lists."""
 
@@ -51,7 +54,7 @@ class Feed:
         self._read_objects: dict[tuple[Kind, str], tuple[list[Status], int]] = {}
         self._unreadable: dict[ObjectRef, Unreadable] = {}
         self._awaited = Awaited()
-        self._beyond = 0
+        self._beyond: frozenset[tuple[Kind, str]] = frozenset()
         self._ahead_ms = 0.0
         """The server's clock less the local monotonic one."""
         self._trouble = ""
@@ -87,7 +90,7 @@ class Feed:
     def state(self, named: ObjectRef | None = None) -> State:
         """Return the present state. It has the keys that are in use, and also a `named` one or a `named` object."""
         partial = self.is_partial
-        more = self._read_named(named) if named and (named.key or partial) else []
+        more = self._read_named(named) if named and (named.key or partial or self._beyond) else []
         with self._lock:
             read = [self._read_objects[key] for key in sorted(self._read_objects)]
             read += [([each], 0) for each in more if all(each.ref != known.ref for found, _ in read for known in found)]
@@ -97,7 +100,7 @@ class Feed:
                 self.namespace,
                 [status for statuses, _ in read for status in statuses],
                 self._awaited,
-                self._beyond + sum(unread for _, unread in read),
+                len(self._beyond - self._read_objects.keys()) + sum(unread for _, unread in read),
                 trouble=self._trouble,
                 partial=partial,
                 unreadable=dict(self._unreadable),
@@ -127,10 +130,10 @@ class Feed:
         found = self._client.objects()
         self._read_awaited()
         with self._lock:
-            self._beyond = max(0, len(found) - OBJECTS_READ)
+            self._beyond = frozenset(found[OBJECTS:])
             for key in self._read_objects.keys() - found:  # no nudge tells that the server was emptied
                 del self._read_objects[key]
-        return found[:OBJECTS_READ]
+        return found[:OBJECTS]
 
     def _read_awaited(self) -> None:
         awaited = self._client.driver.run(read_awaited(self.namespace))

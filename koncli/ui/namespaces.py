@@ -49,7 +49,7 @@ class Entry(NamedTuple):
 
 
 class Namespaces:
-    """The namespaces of a source."""
+    """The namespaces of a source. The user's own comes first, so that it is among those that are followed."""
 
     def __init__(self, source: Source, feeds: Feeds) -> None:
         self._source = source
@@ -73,7 +73,7 @@ class Namespaces:
 
     def _list(self) -> None:
         try:
-            self._names = self._source.namespaces()
+            self._names = sorted(self._source.namespaces(), key=lambda name: name != self._source.namespace)
         except Unavailable:  # the last known ones are shown
             if not self._names:
                 raise

@@ -58,3 +58,18 @@ def test_keys_are_in_the_order_of_their_names_and_not_of_their_use(k: Konductor,
     feed.start()
     until(lambda: len(shown(feed)) == 4, "all keys are known")
     assert shown(feed) == ["semaphore/table", "semaphore/table/a", "semaphore/table/b", "semaphore/table/c"]
+
+
+def test_an_object_beyond_the_limit_is_read_when_it_is_named_or_changes(
+    k: Konductor, feed: Feed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("koncli.ui.feeds.OBJECTS", 1)
+    for name in "abc":
+        k.mutex(name).define()
+    feed.start()
+    until(lambda: not feed.is_partial, "the first object is known")
+    last = k.mutex("c").status().ref
+    assert last in feed.state(last).graph.statuses
+    k.mutex("b").lock(holder="worker")
+    until(lambda: shown(feed) == ["mutex/a", "mutex/b"], "the changed one is known")
+    assert feed.state().scene.unread == 1

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING
 
 from playwright.sync_api import expect
 
-from tests.ui.serving import crowd, serve
+from koncli.ui.namespaces import FOLLOWED
+from konductor_core import Konductor
+from tests.ui.serving import crowd, deadlock, serve
 
 if TYPE_CHECKING:
     import redis
@@ -41,3 +43,12 @@ def test_two_thousand_objects_can_be_searched_and_cost_redis_few_commands(
         page.wait_for_timeout(4_000)  # nothing happens, and that is what is counted
         ended, after = commands(client)
     assert (after - before) / (ended - began) < 5
+
+
+def test_the_users_own_namespace_is_followed_among_many(cli: Cli, page: Page, valkey_server: Server) -> None:
+    for number in range(FOLLOWED):
+        with Konductor(valkey_server.url, namespace=f"a{number}") as other:
+            other.mutex("orders").define()
+    deadlock(cli.k)
+    page.goto(serve(cli).page("/"))
+    expect(page.locator("section").first).to_contain_text("deadlock: merge-")
