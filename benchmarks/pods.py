@@ -30,8 +30,8 @@ NAMESPACE: Final = "bench"
 PROBE: Final = Path(__file__).with_name("in_container.py")
 PYTHON: Final = "/opt/konductor/python/bin/python3"
 """The Python of the image."""
-TIGHT_MIB: Final = 24
-"""The memory limit under which the keeper has to live with its probe."""
+TIGHT_MIB: Final = (32, 24)
+"""The memory limits under which the keeper has to live with its probe."""
 
 
 class Image:
@@ -71,9 +71,9 @@ def measure(image: Image, rounds: int) -> list[Line]:
     return [
         cpu("koncli barrier arrive", "arrive", at_most(120)),
         *(seconds("koncli barrier arrive", "arrival", cpus) for cpus in (1.0, 0.5, 0.1, 0.05)),
-        *(seconds(pod, "pod", *each) for each in ((1.0,), (0.5, at_most(1.5)), (0.1, at_most(5)))),
+        *(seconds(pod, "pod", *each) for each in ((1.0,), (0.5, at_most(1.5)), (0.1, at_most(5)), (0.05,))),
         line("keeper, memory of its own", image.measure("memory", 1), "MiB", at_most(11)),
-        line(f"keeper with a limit of {TIGHT_MIB} MiB", image.measure("memory", 1, memory=TIGHT_MIB), "MiB"),
+        *(line(f"keeper with a limit of {n} MiB", image.measure("memory", 1, memory=n), "MiB") for n in TIGHT_MIB),
         bare,
         ready,
         Line("konductor-sidecar ready, beyond python -c pass: CPU", ready.value - bare.value, "ms", None, at_most(20)),
