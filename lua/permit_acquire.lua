@@ -97,13 +97,13 @@ local function give_back_rest(asked)
   end
 end
 
--- Leaves the queues of existing objects. While one does not exist, the request queues only for such objects: a misspelt
--- name must not keep other requests from the rest.
-local function wait_for_absent(asked)
+-- Leaves all queues but those of missing objects that the request waits for. A misspelt name must not keep other
+-- requests from the rest.
+local function step_aside(asked)
   asked.places = {}
   for _, item in ipairs(asked.items) do
     local holder = entry_of(item.object, asked)
-    if not item.object.epoch then
+    if not item.object.epoch and asked.mode == 'wait' then
       asked.places[#asked.places + 1] = item
     elseif call('HGET', item.object.waiting, holder) == asked.id then
       leave_queue(item.object, holder)
@@ -157,7 +157,7 @@ local function decide(asked)
   end
   local absent = first_item(asked, function(item) return not item.object.epoch end)
   if absent then
-    wait_for_absent(asked)
+    step_aside(asked)
     if asked.mode ~= 'wait' then
       return ABSENT, absent
     end

@@ -36,10 +36,10 @@ def test_define_creates_then_changes_nothing_then_updates(bench: Bench) -> None:
 
 
 def test_every_part_of_the_spec_is_kept(bench: Bench) -> None:
-    sem = bench.semaphore(7, ttl="90s", policy="Backfill", max_bypass="0s", labels={"a": "1", "b": "é"})
+    sem = bench.semaphore(7, ttl="90s", policy="Backfill", max_bypass="0s", labels={"a": "1", "x.io/b": ""})
     status = sem.status()
     assert status.spec == SemaphoreSpec(7, 90_000, "Backfill", 0)
-    assert status.labels == {"a": "1", "b": "é"}
+    assert status.labels == {"a": "1", "x.io/b": ""}
     assert (status.namespace, status.name, status.owner) == ("team", "x", "cli")
 
 
@@ -118,6 +118,13 @@ def test_waiters_queue_for_an_object_that_does_not_exist_yet(bench: Bench) -> No
     assert first.messages()[0].startswith("granted ")
     assert first.wait().granted
     assert second.wait().code == Code.QUEUED
+
+
+def test_a_request_that_was_refused_for_an_absent_object_is_not_granted_when_it_appears(bench: Bench) -> None:
+    request = bench.ask("a")
+    assert (request.wait().code, request.attempt().code) == (Code.ABSENT, Code.ABSENT)
+    bench.semaphore(1)
+    assert bench.holders() == {}
 
 
 def test_waiters_for_an_absent_object_leave_no_key_without_a_ttl(bench: Bench) -> None:

@@ -1,5 +1,5 @@
-#!lua name=konductor_dd6d792e0b
-local LIBRARY = 'konductor_dd6d792e0b'
+#!lua name=konductor_8c07d758a5
+local LIBRARY = 'konductor_8c07d758a5'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1968,11 +1968,11 @@ local function give_back_rest(asked)
     end
   end
 end
-local function wait_for_absent(asked)
+local function step_aside(asked)
   asked.places = {}
   for _, item in ipairs(asked.items) do
     local holder = entry_of(item.object, asked)
-    if not item.object.epoch then
+    if not item.object.epoch and asked.mode == 'wait' then
       asked.places[#asked.places + 1] = item
     elseif call('HGET', item.object.waiting, holder) == asked.id then
       leave_queue(item.object, holder)
@@ -2021,7 +2021,7 @@ local function decide(asked)
   end
   local absent = first_item(asked, function(item) return not item.object.epoch end)
   if absent then
-    wait_for_absent(asked)
+    step_aside(asked)
     if asked.mode ~= 'wait' then
       return 'absent', absent
     end
