@@ -107,8 +107,10 @@ async def test_an_impossible_condition_fails_the_gate_and_the_gates_that_wait_fo
 
 async def test_a_gate_fails_by_itself_after_its_timeout(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
-        await gate(stage, "g", on("Job/j"), timeout="700ms")
+        await gate(stage, "g", on("Job/j"), timeout="1h")
         await says(stage, "g", "does not exist")
+        status = await stage.konductor.gate("g").status()  # a timeout counts from the creation
+        await gate(stage, "g", on("Job/j"), timeout=f"{status.now_ms - status.created_ms + 1_500}ms")
         await stage.shown("g", G, phase="Failed", reason="timeout with 0/1 met (job/j: does not exist)")
 
 

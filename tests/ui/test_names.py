@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qs, urlencode, urlsplit
 
@@ -48,7 +49,9 @@ FOREIGN: Final = "main :is(img, script, iframe, object, embed, style, b), [onerr
 def scene(k: Konductor, client: redis.Redis) -> None:
     """Put the names everywhere where users can."""
     deadlock(k, "mutex/orders", IMAGE)
-    k.semaphore("held").define(len(NAMES), ttl="1h", labels={"team": IMAGE})
+    k.semaphore("held").define(len(NAMES), ttl="1h")
+    client.hset(ObjectKeys(k.namespace, Kind.SEMAPHORE, "held").meta, "labels", json.dumps({"team": IMAGE}))
+    assert k.semaphore("held").status().labels == {"team": IMAGE}
     queue(k, "semaphore/held", *NAMES)
     queue(k, "semaphore/held", *(f"{name}2" for name in NAMES))
     k.barrier("joined").define(99)
