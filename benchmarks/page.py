@@ -53,6 +53,7 @@ def run(place: Place, browser: Browser) -> Iterator[Line]:
             return painted
 
         paint(served.origin)  # without the secret this is nearly empty; the browser has started then
+        yield line("a page without content", [paint(served.origin) for _ in range(rounds)], "ms")
         for name, path in PAGES.items():
             painted = [paint(served.page(path)) for _ in range(rounds + 1)]
             if name == "the overview":
@@ -77,7 +78,7 @@ def main() -> None:
     arguments = parser.parse_args()
     options = Options("valkey", quick=arguments.quick, realtime=arguments.realtime)
     with serving(options) as place, sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=needs.program("chromium"), args=["--no-sandbox"])
+        browser = playwright.chromium.launch(executable_path=needs.program("chromium"))
         text = report.table(list(run(place, browser)))
     print(text)
     if arguments.docs:

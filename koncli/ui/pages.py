@@ -62,6 +62,11 @@ class Pages:
             "holder_url": links.holder_url,
         }
 
+    def prepare(self) -> None:
+        """Compile the templates. That takes longer than to fill one."""
+        for name in self._templates.list_templates():
+            self._templates.get_template(name)
+
     def locked(self) -> str:
         """Return the page for a browser that has not proved its right yet."""
         return self.whole(Page("Konductor", self._templates.get_template("locked.html").render()))

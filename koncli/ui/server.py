@@ -73,7 +73,7 @@ class Server:
         self._waiting: dict[str, asyncio.Event] = {}
         self._runner: web.AppRunner | None = None
         self._loop = asyncio.get_running_loop()
-        self._sweeper: asyncio.Task[None] | None = None
+        self._upkeep: asyncio.Task[None] | None = None
 
     async def start(self, port: int, path: str) -> str:
         """Listen on loopback, and return the address of `path` with the secret. A `port` of 0 chooses a free one.
@@ -93,15 +93,15 @@ class Server:
         except OSError as error:
             hint = "koncli ui may run already; --port 0 chooses a free one"
             raise InvalidInput(f"port {port} cannot be used: {os.strerror(error.errno or 0)}", hint=hint) from None
-        self._sweeper = asyncio.create_task(self._sweep())
+        self._upkeep = asyncio.create_task(self._maintain())
         await asyncio.to_thread(self._feeds.get, self._source.namespace)  # it reads while the browser starts
         mark = "&" if "?" in path else "?"
         return f"http://127.0.0.1:{self._runner.addresses[0][1]}{path}{mark}secret={self.access.secret}"
 
     async def stop(self) -> None:
         """End all streams and feeds."""
-        if self._sweeper is not None:
-            self._sweeper.cancel()
+        if self._upkeep is not None:
+            self._upkeep.cancel()
         if self._runner is not None:
             await self._runner.cleanup()
         await asyncio.to_thread(self._feeds.close)
@@ -170,7 +170,8 @@ class Server:
             if event := self._waiting.pop(name, None):
                 event.set()
 
-    async def _sweep(self) -> None:
+    async def _maintain(self) -> None:
+        await asyncio.to_thread(self._pages.prepare)  # while the browser starts
         while True:
             await asyncio.sleep(LINGER / 4)
             await asyncio.to_thread(self._feeds.end_unused, LINGER)

@@ -12,6 +12,7 @@ from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.history import history
 from konductor_core.explain.overview import Overview, overview_of
 from konductor_core.flows.scenes import Awaited, Scene
+from konductor_core.models import PermitStatus
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -56,7 +57,7 @@ class State:
         unreadable: Mapping[ObjectRef, Unreadable] | None = None,
     ) -> State:
         """Return the state as it is at `now_ms` on the server's clock, so that durations count to that moment."""
-        moved = tuple(replace(each, now_ms=max(now_ms, each.now_ms)) for each in statuses)
+        moved = tuple(_moved(each, now_ms) for each in statuses)
         scene = Scene(namespace, moved, replace(awaited, now_ms=now_ms), unread)
         return cls(scene, now_ms, trouble, partial, unreadable or {})
 
@@ -89,14 +90,23 @@ class State:
     @cached_property
     def objects(self) -> frozenset[str]:
         """The names of all objects, also of those that are waited for and do not exist."""
-        return frozenset(ref.id for ref in (*self.graph.refs(), *self.histories))
+        return frozenset(ref.id for ref in (*self.graph.statuses, *self.graph.absent, *self.histories))
 
     @cached_property
     def keys(self) -> Counter[ObjectRef]:
         """The number of keys in use of each keyed object."""
-        return Counter(status.ref.parent for status in self.scene.statuses if status.ref.key)
+        return Counter(status.ref.parent for status in self.scene.statuses if status.key)
 
     @property
     def linked(self) -> Callable[..., Markup]:
         """Turns sentences into HTML, in which names are links."""
         return Linker(self.namespace, self.names, self.objects).linked
+
+
+def _moved(status: Status, now_ms: int) -> Status:
+    """Return a snapshot as of a later moment. Idle locks and semaphores, which are most, show no durations."""
+    passed, next_ms = now_ms - status.now_ms, status.next_change_ms
+    is_idle = isinstance(status, PermitStatus) and next_ms < 0 and not (status.waiting or status.kind.opens)
+    if passed <= 0 or is_idle:
+        return status
+    return replace(status, now_ms=now_ms, next_change_ms=next_ms if next_ms < 0 else max(0, next_ms - passed))

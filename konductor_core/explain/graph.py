@@ -121,9 +121,11 @@ class WaitGraph:
         for ref, status in self.statuses.items():
             self._add(ref, status)
         for ref, queue in scene.awaited.waiters.items():
-            self._queue(ref, queue)
+            if ref not in self.statuses:  # else it was created between the two reads
+                self._queue(ref, queue)
         for ref, found in scene.awaited.listeners.items():
-            self._listen(ref, found)
+            if ref not in self.statuses:
+                self._listen(ref, found)
         self._by_name: dict[str, list[Wait]] = defaultdict(list)
         self._by_request: dict[str, list[Wait]] = defaultdict(list)
         self._held_by: dict[str, list[Held]] = defaultdict(list)
@@ -144,21 +146,26 @@ class WaitGraph:
             self._listen(ref, getattr(status, "waiters", ()))
 
     def _queue(self, ref: ObjectRef, waiters: Iterable[Waiter]) -> None:
-        self.queues[ref] = [
-            Wait(ref, each.holder, each.pod, each.since_ms, each.request, each, each.within) for each in waiters
-        ]
+        for each in waiters:
+            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, each, each.within)
+            self.queues.setdefault(ref, []).append(wait)
 
     def _listen(self, ref: ObjectRef, listeners: Iterable[Listener]) -> None:
-        self.listeners[ref] = [
-            Wait(ref, each.holder, each.pod, each.since_ms, each.request, within=each.within) for each in listeners
-        ]
+        for each in listeners:
+            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, within=each.within)
+            self.listeners.setdefault(ref, []).append(wait)
 
     # ------------------------------------------------------------------ queries
 
     @property
+    def awaited(self) -> set[ObjectRef]:
+        """Objects that are waited for. Only they are in `queues` and `listeners`."""
+        return self.queues.keys() | self.listeners.keys()
+
+    @property
     def absent(self) -> list[ObjectRef]:
         """Objects that are waited for but do not exist."""
-        return [ref for ref in self.queues.keys() | self.listeners.keys() if ref not in self.statuses]
+        return [ref for ref in self.awaited if ref not in self.statuses]
 
     def waits(self) -> list[Wait]:
         """Return all waits, those of a queue in its order."""

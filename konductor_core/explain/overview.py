@@ -75,7 +75,7 @@ def overview_of(graph: WaitGraph) -> Overview:
                 text=deadlocked(deadlock),
             )
         )
-    others = [ref for ref in graph.refs() if not inside.issuperset(graph.waiting_for(ref))]
+    others = [ref for ref in graph.awaited if not inside.issuperset(graph.waiting_for(ref))]
     rows = sorted((not _is_endless(graph, ref), _longest(graph, ref), ref) for ref in others)
     found += [_waits(graph, ref) for *_, ref in rows]
     pods = frozenset(wait.pod for wait in graph.waits())

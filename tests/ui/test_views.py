@@ -19,7 +19,7 @@ from koncli.ui.views.graph import draw
 from koncli.ui.views.pipeline import view as pipeline_view
 from koncli.ui.views.shares import share_of
 from konductor_core.flows.scenes import Awaited
-from konductor_core.models import BarrierSpec
+from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.scenes import NOW, barrier, lease, mutex, permits, waiter
 
@@ -94,6 +94,12 @@ def test_the_longest_wait_of_an_object_counts() -> None:
     waiters = (waiter("young", 1, age=1_000), waiter("old", 2, age=9_000))
     (row,) = overview.view(state(permits(Kind.SEMAPHORE, "gpu", (lease("a", 2),), waiters)), {})["rows"]
     assert (row.waiting, row.since_ms, row.share.text) == (2, NOW - 9_000, "2 of 2 in use")
+
+
+def test_the_time_until_the_next_start_counts_down_between_two_reads() -> None:
+    api = permits(Kind.SEMAPHORE, "api", (), (waiter("w"),), spec=SemaphoreSpec(1, window_ms=60_000))
+    later = State.at(NOW + 20_000, "etl", [replace(api, in_use=1, next_change_ms=50_000)], Awaited())
+    assert later.overview.stuck[0].text.endswith("the next may start in 30s")
 
 
 def test_a_keyed_object_shows_how_many_of_its_keys_are_in_use() -> None:

@@ -61,14 +61,14 @@ def _chosen(state: State, text: str, label: str, kind: str, waiting: str) -> Ite
     for status in state.scene.statuses:
         if waiting and not state.graph.waiting(status.ref):
             continue
-        if (not kind or status.kind.key == kind) and matches(status.labels):
-            names = (status.ref.id, *(each.holder for each in (*_all(status, "holders"), *_all(status, "waiters"))))
-            if not text or any(text in name.lower() for name in names):
-                yield status
+        if (not kind or status.kind.key == kind) and matches(status.labels) and (not text or _mentions(status, text)):
+            yield status
 
 
-def _all(status: Status, name: str) -> Any:  # noqa: ANN401 - holders or waiters, of kinds that have them
-    return getattr(status, name, ())
+def _mentions(status: Status, text: str) -> bool:
+    """Return whether a text in lower case is in the name of an object, of one of its holders, or of a waiter."""
+    users = (*getattr(status, "holders", ()), *getattr(status, "waiters", ()))
+    return any(text in name.lower() for name in (status.ref.id, *(each.holder for each in users)))
 
 
 def _row(state: State, status: Status) -> Row:
