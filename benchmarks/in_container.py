@@ -49,6 +49,11 @@ def ready() -> float:
     return run("konductor-sidecar", "ready")
 
 
+def bare() -> float:
+    """Run a Python that does nothing."""
+    return run(sys.executable, "-c", "pass")
+
+
 def pod() -> float:
     """Return the seconds until a pod's own containers start: its init containers in turn, and a probe each second."""
     began = time.monotonic()
@@ -99,10 +104,11 @@ def end(process: subprocess.Popen[bytes], code: int = 0) -> None:
 
 
 ACTS = {
-    "bare": lambda: run(sys.executable, "-c", "pass"),
+    "bare": bare,
     "arrive": arrive,
     "arrival": arrival,
     "ready": ready,
+    "beyond": lambda: ready() - bare(),
     "pod": pod,
     "memory": memory,
     "deaf": deaf,

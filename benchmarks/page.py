@@ -43,6 +43,7 @@ def run(place: Place, browser: Browser) -> Iterator[Line]:
     with tempfile.TemporaryDirectory() as folder, cli_on(place.url, Path(folder)) as cli:
         crowd(cli.k)
         served, context = serve(cli), browser.new_context()
+        context.new_page()  # keeps the window open: else the browser builds a new one beside each page
 
         def paint(address: str) -> float:
             page = context.new_page()
@@ -53,7 +54,6 @@ def run(place: Place, browser: Browser) -> Iterator[Line]:
             return painted
 
         paint(served.origin)  # without the secret this is nearly empty; the browser has started then
-        yield line("a page without content", [paint(served.origin) for _ in range(rounds)], "ms")
         for name, path in PAGES.items():
             painted = [paint(served.page(path)) for _ in range(rounds + 1)]
             if name == "the overview":

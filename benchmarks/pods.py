@@ -66,7 +66,6 @@ def measure(image: Image, rounds: int) -> list[Line]:
     def seconds(what: str, act: str, cpus: float, target: Target | None = None) -> Line:
         return line(f"{what}, {cpus:g} CPU", image.measure(act, min(rounds, 3), cpus=cpus), "s", target)
 
-    bare, ready = cpu("python -c pass", "bare"), cpu("konductor-sidecar ready", "ready")
     pod = "pod start with a wait, an acquire and a keeper"
     return [
         cpu("koncli barrier arrive", "arrive", at_most(120)),
@@ -74,9 +73,9 @@ def measure(image: Image, rounds: int) -> list[Line]:
         *(seconds(pod, "pod", *each) for each in ((1.0,), (0.5, at_most(1.5)), (0.1, at_most(5)), (0.05,))),
         line("keeper, memory of its own", image.measure("memory", 1), "MiB", at_most(11)),
         *(line(f"keeper with a limit of {n} MiB", image.measure("memory", 1, memory=n), "MiB") for n in TIGHT_MIB),
-        bare,
-        ready,
-        Line("konductor-sidecar ready, beyond python -c pass: CPU", ready.value - bare.value, "ms", None, at_most(20)),
+        cpu("python -c pass", "bare"),
+        cpu("konductor-sidecar ready", "ready"),
+        cpu("konductor-sidecar ready, beyond python -c pass", "beyond", at_most(20)),
         line("deaf to SIGTERM after the start: CPU", image.measure("deaf", rounds), "ms", at_most(20)),
     ]
 
