@@ -24,8 +24,8 @@ Document = dict[str, Any]
 
 SYSTEM: Final = "konductor-system"
 VERSION: Final = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
-IMAGE: Final = os.environ.get("KONDUCTOR_E2E_IMAGE", f"{SLIM_IMAGE}:{VERSION}")
-"""The slim image, where the cluster's nodes find it."""
+IMAGE: Final = os.environ.get("KONDUCTOR_E2E_IMAGE", f"{SLIM_IMAGE.rpartition('/')[0]}/koncli:{VERSION}")
+"""The image of the tests' own pods, with a shell and koncli."""
 PATIENCE: Final = 60.0
 
 

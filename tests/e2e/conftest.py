@@ -1,7 +1,7 @@
 """Fixtures of the tests on a real cluster: the one of KUBECONFIG. Without it, all of them are skipped.
 
 Konductor is installed with `kubectl apply -k deploy/` if it is not there, and stays. Its images must be where the
-cluster's nodes find them; KONDUCTOR_E2E_IMAGE names the slim one.
+cluster's nodes find them. KONDUCTOR_E2E_IMAGE names that of the tests' own pods: see CONTRIBUTING.md.
 
 namespace    an empty, labelled namespace of the test's own
 """
