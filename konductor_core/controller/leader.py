@@ -10,9 +10,10 @@ import asyncio
 import logging
 import os
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.errors import KonductorError, Owned
+from konductor_core.errors import KonductorError, NotFound, Owned, WaitTimeout
 from konductor_core.handles._async.permits import AsyncSemaphore
 from konductor_core.handles.caller import Caller
 from konductor_core.pods.annotations import CONTROLLER
@@ -79,12 +80,19 @@ class Leader:
                 await self._release(lease)
 
     async def _acquire(self) -> AsyncLease:
-        """Wait for the permit, also while Redis is unavailable."""
+        """Wait for the permit, also while Redis is unavailable.
+
+        If Redis loses the semaphore, a leader may still work for one TTL. After that this replica defines it again.
+        """
+        acquire = partial(self._semaphore.acquire, ttl=self._ttl, renew=True, on_progress=self._waiting)
         while True:
             try:
                 with suppress(Owned):  # a custom resource defines the semaphore
                     await self._semaphore.define(1, ttl=self._ttl)
-                return await self._semaphore.acquire(ttl=self._ttl, renew=True, on_progress=self._waiting)
+                with suppress(NotFound):
+                    return await acquire(must_exist=True)
+                with suppress(WaitTimeout):
+                    return await acquire(timeout=self._ttl)
             except KonductorError as error:
                 self._log(f"cannot elect a leader: {error.message}", logging.WARNING)
                 await asyncio.sleep(RETRY)

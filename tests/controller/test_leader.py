@@ -146,3 +146,22 @@ def test_one_replica_leads_again_after_redis_was_wiped(any_server: Server, start
     first = next(each for each in replicas if each.leads)
     until(lambda: not first.leads or len(first.spans) > 1, "its lease has ended")
     until(lambda: any(each.leads for each in replicas), "one leads again")
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_standby_leads_after_the_leader_and_the_data_of_redis_were_lost_together(
+    fresh_server: FreshServer, start: Start, *, restarts: bool
+) -> None:
+    server = fresh_server()
+    first = start(server, "one")
+    until(lambda: first.leads, "the first leads")
+    second = start(server, "two")
+    with Konductor(server.url, namespace="konductor-system") as k:
+        until(lambda: k.semaphore("konductor-controller").status().waiting, "the second waits")
+    first.end()
+    with server.client() as admin:
+        admin.flushall()
+    if restarts:
+        server.kill()
+        server.start()
+    until(lambda: second.leads, "the second leads", timeout=LONG)
