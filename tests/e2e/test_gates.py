@@ -80,7 +80,7 @@ def test_a_failed_job_fails_the_gate_and_whoever_waits_for_it(namespace: Namespa
     namespace.apply(gate("g", "Job/migrate"), gate("behind", "Gate/g"))
     namespace.apply(pod("waiter", "koncli gate wait behind --timeout=60s || [ $? = 6 ]"))
     namespace.apply(job("migrate", "exit 3"))
-    namespace("wait", "--for=condition=Failed", "gate/behind", "--timeout=60s")
+    namespace("wait", "--for=condition=Failed", "gate/behind", "gate/g", "--timeout=60s")
     ended(namespace, "waiter")
     assert "gate/behind has failed: gate/g: Failed" in namespace("logs", "waiter")
     assert "BackoffLimitExceeded" in namespace.get("gate/g")["status"]["reason"]

@@ -89,8 +89,8 @@ def test_what_redis_has_lost_comes_back_from_the_custom_resources(namespace: Nam
 
 def test_redis_loads_its_functions_itself_and_runs_no_code_of_pods(namespace: Namespace) -> None:
     evaluate = (
-        "import os, redis; url, ca = (os.environ['KONDUCTOR_REDIS_' + name] for name in ('URL', 'CA')); "
-        "redis.Redis.from_url(url, ssl_ca_data=ca).eval('return 1', 0)"
+        "from konductor_core import Konductor; from konductor_core.flows.steps import Command; "
+        "Konductor().driver.call(Command(('EVAL', 'return 1', 0)))"
     )
     until(lambda: namespace.there("secret/konductor-connection"), "pods have a connection", timeout=30, interval=0.2)
     with without_controller():
@@ -98,6 +98,6 @@ def test_redis_loads_its_functions_itself_and_runs_no_code_of_pods(namespace: Na
         kubectl("-n", SYSTEM, "delete", "pod/konductor-redis-0")
         ready("statefulset/konductor-redis")
         namespace.run("caller", "koncli semaphore create x --permits=1 && koncli semaphore acquire x --timeout=10s")
-        assert "no permissions to run the 'eval' command" in namespace.run(
-            "coder", f'python -c "{evaluate}" 2>&1 || true'
+        assert "does not allow this user to run EVAL" in namespace.run(
+            "coder", f'PATH=/opt/konductor/python/bin:$PATH python3 -c "{evaluate}" 2>&1 || true'
         )
