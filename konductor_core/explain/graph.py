@@ -121,7 +121,7 @@ class WaitGraph:
         for ref, status in self.statuses.items():
             self._add(ref, status)
         for ref, queue in scene.awaited.waiters.items():
-            if ref not in self.statuses:  # else it was created between the two reads
+            if ref not in self.statuses:  # else it was created or deleted between two reads
                 self._queue(ref, queue)
         for ref, found in scene.awaited.listeners.items():
             if ref not in self.statuses:

@@ -170,13 +170,15 @@ def test_an_object_is_read_again_when_it_was_named_or_changes_by_itself_and_else
     assert not board.follower.read_due()
     board.follower.nudged((Kind.SEMAPHORE, "s"))
     until(board.follower.read_due, "the change is read")
-    (seen,) = board.picture().objects
-    assert isinstance(seen.status, SemaphoreStatus)
-    assert seen.status.in_use == 1
-    until(board.follower.read_due, "the lease's end is looked at without a nudge", timeout=5)
-    (seen,) = board.picture().objects
-    assert isinstance(seen.status, SemaphoreStatus)
-    assert seen.status.in_use == 0
+
+    def in_use() -> int:
+        (seen,) = board.picture().objects
+        assert isinstance(seen.status, SemaphoreStatus)
+        return seen.status.in_use
+
+    assert in_use() == 1
+    # The time to the end counts from before the call, so the first read may come a moment too early.
+    until(lambda: board.follower.read_due() and in_use() == 0, "the lease's end is read without a nudge", timeout=5)
 
 
 def test_an_object_that_is_named_all_the_time_is_read_now_and_then(cli: Cli) -> None:
