@@ -13,6 +13,7 @@ import konductor_core.controller.main
 import konductor_webhook.main
 from konductor_core.pods.annotations import REDIS_CERTIFICATE
 from konductor_core.settings.config import IN_CLUSTER_URL
+from tests import needs
 from tests.deploy.rendering import CHART, VALUES, containers, documents, named, pods, render, run
 from tools.deploy import template
 from tools.stamps import REGISTRY, VERSION
@@ -97,6 +98,7 @@ def test_a_bad_value_is_refused_by_its_name(setting: str) -> None:
 
 
 def test_an_amount_can_be_a_number(tmp_path: Path) -> None:
+    needs.program("helm")
     values = tmp_path / "values.yaml"
     values.write_text(
         "controller: {quotas: {connections: 1000000, memory: 0}}\n"
