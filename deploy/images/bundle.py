@@ -126,7 +126,8 @@ def _copy_libraries() -> None:
 
 def _compile(*folders: Path) -> None:
     """Compile all modules. Python uses the byte code as it is: it looks neither at the source nor at its time."""
-    _run(PYTHON, "-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash", *sorted(folders))
+    # Without -f, the modules that compileall itself imports would keep byte code that is checked by time.
+    _run(PYTHON, "-m", "compileall", "-q", "-f", "--invalidation-mode", "unchecked-hash", *sorted(folders))
 
 
 def _write_image() -> None:

@@ -106,9 +106,14 @@ def test_no_image_has_pip_or_a_program_that_changes_the_user(engine: Engine, ima
     assert len(compiled) >= len(sources) > 500
 
 
+def test_python_takes_all_byte_code_of_an_image_without_a_look_at_the_source(engine: Engine) -> None:
+    """The fifth byte of a file says how it is checked (PEP 552)."""
+    script = "import pathlib; print({each.read_bytes()[4] for each in pathlib.Path('/opt').rglob('*.pyc')})"
+    assert engine.run(tag(SMALLEST), "/opt/konductor/python/bin/python3", "-c", script).stdout == "{1}\n"
+
+
 def test_another_build_of_the_smallest_image_is_the_same(engine: Engine) -> None:
     """The others are made by the same steps, from packages that are locked in the same way."""
-    first, second = (
-        engine.build(DOCKERFILE, tag(SMALLEST), f"--target={SMALLEST}", *options) for options in ([], ["--no-cache"])
-    )
+    # The cache may have layers of `make images`, with other times.
+    first, second = (engine.build(DOCKERFILE, tag(SMALLEST), f"--target={SMALLEST}", "--no-cache") for _ in range(2))
     assert first == second
