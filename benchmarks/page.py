@@ -1,4 +1,4 @@
-"""How soon `koncli ui` shows a namespace with 2,000 objects and 500 waiters, and what the open page costs Redis.
+"""Times the page of `koncli ui` with 2,000 objects and 500 waiters, and counts its commands to Redis.
 
     python -m benchmarks.page [--quick] [--realtime] [--docs]
 

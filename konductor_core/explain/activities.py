@@ -90,7 +90,7 @@ class Replay:
         self._cause: Cause | None = None
         self._listened: list[Event] = []
         self._survivors: dict[str, int] = {}
-        """Where in `found` the leases of holders are that ended with their object. A successor may take them over."""
+        """The index in `found` of the leases that ended with their object. A successor may take them over."""
         self._opened_ms = 0
         self._arriving_ms = 0
         for event in events:

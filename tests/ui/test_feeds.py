@@ -1,4 +1,4 @@
-"""What the pages know of a namespace follows Redis."""
+"""The feed of a namespace follows Redis."""
 
 from __future__ import annotations
 
