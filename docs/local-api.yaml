@@ -76,6 +76,48 @@ paths:
       responses:
         '200': {description: It is open, content: {application/json: {schema: {$ref: '#/components/schemas/Opened'}}}}
         default: {$ref: '#/components/responses/error'}
+  /v1/barriers/{name}/fail:
+    parameters: [{$ref: '#/components/parameters/name'}]
+    post:
+      summary: End all waits with a reason
+      operationId: failBarrier
+      requestBody: {$ref: '#/components/requestBodies/Reason'}
+      responses:
+        '200': {description: It has failed, content: {application/json: {schema: {$ref: '#/components/schemas/Transition'}}}}
+        default: {$ref: '#/components/responses/error'}
+  /v1/barriers/{name}/reopen:
+    parameters: [{$ref: '#/components/parameters/name'}]
+    post:
+      summary: Let it wait again after a failure, with all finished work
+      operationId: reopenBarrier
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                timeout: {type: string, description: A duration from now after which it fails again; by default its own timeout.}
+      responses:
+        '200': {description: Its phase now, content: {application/json: {schema: {$ref: '#/components/schemas/Transition'}}}}
+        default: {$ref: '#/components/responses/error'}
+  /v1/waitgroups/{name}/fail:
+    parameters: [{$ref: '#/components/parameters/name'}]
+    post:
+      summary: End all waits with a reason
+      operationId: failWaitGroup
+      requestBody: {$ref: '#/components/requestBodies/Reason'}
+      responses:
+        '200': {description: It has failed, content: {application/json: {schema: {$ref: '#/components/schemas/Transition'}}}}
+        default: {$ref: '#/components/responses/error'}
+  /v1/waitgroups/{name}/reopen:
+    parameters: [{$ref: '#/components/parameters/name'}]
+    post:
+      summary: Let it wait again after a failure, with all finished work
+      operationId: reopenWaitGroup
+      responses:
+        '200': {description: Its phase now, content: {application/json: {schema: {$ref: '#/components/schemas/Transition'}}}}
+        default: {$ref: '#/components/responses/error'}
   /v1/waitgroups/{name}/add:
     parameters: [{$ref: '#/components/parameters/name'}]
     post:
@@ -311,6 +353,16 @@ components:
       required: true
       schema: {enum: [semaphores, leases, mutexes, rwmutexes, onces]}
   requestBodies:
+    Reason:
+      required: true
+      content:
+        application/json:
+          schema:
+            type: object
+            additionalProperties: false
+            required: [reason]
+            properties:
+              reason: {type: string, minLength: 1, maxLength: 1000}
     Members:
       content:
         application/json:
@@ -391,7 +443,7 @@ components:
         properties:
           counted: {type: boolean, description: False for a name that had been added, or was done, before.}
           counter: {type: integer, description: Members that are not done.}
-          phase: {enum: [Idle, Waiting, Done]}
+          phase: {enum: [Idle, Waiting, Done, Failed]}
           round: {type: integer}
     Finished:
       allOf:
@@ -402,6 +454,15 @@ components:
           phase: {enum: [Idle, Done]}
           added: {type: integer}
           round: {type: integer}
+    Transition:
+      allOf:
+      - $ref: '#/components/schemas/Head'
+      - type: object
+        required: [phase, changed]
+        properties:
+          phase: {enum: [Idle, Waiting, Open, Done, Failed]}
+          changed: {type: boolean}
+          reason: {type: string}
     Overridden:
       allOf:
       - $ref: '#/components/schemas/Head'

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from koncli.failures import for_each
 from koncli.targets import parse_selector
 from koncli.views import view_of
-from konductor_core.errors import NotFound
+from konductor_core.errors import NotFound, one_line
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -125,9 +125,14 @@ def _page(app: App, status: Status) -> str:
     page = view_of(status.kind).page(status.kind, status, app.out)
     if status.key or not status.spec.keyed:
         return page
+    from konductor_core.explain.graph import failures
+
     keys = app.handle(status.ref, whole=True).keys(KEYS_ON_PAGE)
     counted = f"{keys.total} key{'' if keys.total == 1 else 's'}, {keys.busy} in use"
-    return "\n\n".join([page, counted, *([_tables(app, keys.statuses)] if keys.statuses else [])])
+    failed = [
+        f"{key.ref.id}: {one_line(each.sentence(key.namespace))}" for key in keys.statuses for each in failures(key)[:1]
+    ]
+    return "\n\n".join([page, counted, *([_tables(app, keys.statuses)] if keys.statuses else []), *failed])
 
 
 def delete_objects(app: App, refs: Sequence[ObjectRef], *, ignore_not_found: bool) -> None:

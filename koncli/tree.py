@@ -29,6 +29,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "events": ("koncli.commands.events:events", "Print the events of objects."),
     "exec": ("koncli.commands.exec:exec_", "Run a command while holding permits."),
     "explain": ("koncli.commands.explain:explain", "Explain why a request waits."),
+    "rerun": ("koncli.commands.rerun:rerun", "Start failed Jobs again, and reopen their barriers."),
     "check": ("koncli.commands.check:check", "Find what can never finish in manifests."),
     "top": ("koncli.commands.top:top", "Show objects, holders, waiters and events, live."),
     "ui": ("koncli.commands.ui:ui", "Show the same in the browser, with the reasons."),

@@ -20,6 +20,7 @@ from koncli.tables import (
     ttl_text,
     until,
 )
+from konductor_core.errors import one_line
 from konductor_core.values.durations import UNATTENDED_AFTER, about, rfc3339, to_text
 from konductor_core.values.identity import Kind
 
@@ -61,6 +62,7 @@ def _barrier_fields(status: BarrierStatus) -> Fields:
         ("Waiting", str(status.waiting)),
         ("Cycle", _cycle(status)),
         ("Timeout", "" if spec.timeout_ms is None else to_text(spec.timeout_ms)),
+        ("On failure", "Fail" if spec.on_failure == "Fail" else ""),
         ("Deadline", until(status, status.deadline_ms) if status.phase == "Waiting" else ""),
         ("Opened", since(status, status.opened_ms)),
         ("Failed", since(status, status.failed_ms)),
@@ -82,9 +84,17 @@ def _participants(
 
 
 def _missing(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
-    """Return the table of the pods that are known to come."""
-    rows = [[each.shown, *([each.id] if out.wide else ())] for each in status.missing]
-    return listed(out, ["MISSING", *(["ID"] if out.wide else ())], rows, len(rows), "")
+    """Return the tables of the participants that have failed, with their remedies, and of the others to come."""
+    failed = [[each.shown, *([each.id] if out.wide else ()), one_line(each.reason)] for each in status.failures]
+    commands = {f"Logs:   {each.logs_command(status.namespace)}": None for each in status.failures[:3]}
+    commands |= {f"Rerun:  {each.rerun_command(status.namespace)}": None for each in status.failures if each.job}
+    ids = {each.id for each in status.failures}
+    rows = [[each.shown, *([each.id] if out.wide else ())] for each in status.missing if each.id not in ids]
+    return [
+        *listed(out, ["FAILED", *(["ID"] if out.wide else ()), "REASON"], failed, len(failed), ""),
+        *(["\n".join(commands)] if commands else ()),
+        *listed(out, ["MISSING", *(["ID"] if out.wide else ())], rows, len(rows), ""),
+    ]
 
 
 def _barrier_tables(status: BarrierStatus, out: Output) -> list[str]:
@@ -166,6 +176,8 @@ def _once_tables(status: OnceStatus, out: Output) -> list[str]:
 def _waitgroup_fields(status: WaitGroupStatus) -> Fields:
     return [
         ("Phase", status.phase),
+        ("Reason", status.reason or ""),
+        ("On failure", "Fail" if status.spec.on_failure == "Fail" else ""),
         ("Counter", str(status.counter)),
         ("Added", str(status.added)),
         ("Unnamed", str(status.anonymous) if status.anonymous else ""),

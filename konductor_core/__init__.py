@@ -32,6 +32,7 @@ from konductor_core.errors import (
     Replaced,
     Unavailable,
     Unreadable,
+    WaitGroupFailed,
     WaitTimeout,
     WouldBlock,
 )
@@ -103,6 +104,7 @@ __all__ = [
     "Unavailable",
     "Unreadable",
     "WaitGroup",
+    "WaitGroupFailed",
     "WaitTimeout",
     "WouldBlock",
     "__version__",

@@ -14,6 +14,7 @@ KonductorError                 1  error
 ├── Unavailable                5  unavailable       Redis cannot be reached, or cannot answer now
 ├── Failed                     6  failed
 │   ├── BarrierFailed          6  barrier-failed
+│   ├── WaitGroupFailed        6  waitgroup-failed
 │   ├── GateFailed             6  gate-failed
 │   ├── LeaseLost              6  lease-lost
 │   └── Replaced               6  replaced          the object was reset or created again during a wait
@@ -52,6 +53,7 @@ __all__ = [
     "Replaced",
     "Unavailable",
     "Unreadable",
+    "WaitGroupFailed",
     "WaitTimeout",
     "WouldBlock",
     "did_you_mean",
@@ -188,9 +190,15 @@ class Failed(KonductorError):  # noqa: N818
 
 
 class BarrierFailed(Failed):
-    """The barrier's timeout passed before enough had arrived."""
+    """The barrier's timeout passed before enough had arrived, or a participant or a user made it fail."""
 
     code = "barrier-failed"
+
+
+class WaitGroupFailed(Failed):
+    """A member or a user made the wait group fail."""
+
+    code = "waitgroup-failed"
 
 
 class GateFailed(Failed):

@@ -63,6 +63,7 @@ METHODS: Final = {"list": "GET", "watch": "GET", "get": "GET", "create": "POST",
 
 _ADMISSION: Final = "admissionregistration.k8s.io"
 RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
+    "ConfigMap": ("", "configmaps"),
     "Event": ("", "events"),
     "LimitRange": ("", "limitranges"),
     "Namespace": ("", "namespaces"),

@@ -1,31 +1,50 @@
--- Counts a distinct arrival, and opens the barrier if it was the last one needed.
+-- Counts a distinct arrival, and opens the barrier if it was the last one needed. With `pod`, the arrival stands
+-- while that pod does. The work of a pod that has `ended` also counts at a failed barrier, for its reopening.
 -- KEY: object
--- ARGV: request arrival name
+-- ARGV: request arrival name attempt pool pod ended
 -- REPLY: code next_change_ms epoch cycle arrived expected target phase reason
 -- GUARANTEE: an id counts once a cycle; a retry answers as the first call did; an acknowledged arrival stays.
 
-local function count_arrival(object, id)
-  if object.state.phase == 'Failed' then
-    return FAILED
-  elseif call('ZSCORE', object.arrivals, id) then
-    change(object, 'repeats', text(number(object, 'repeats') + 1))
-    return ALREADY
-  elseif object.state.phase == 'Open' and arrived(object) >= number(object, 'expected') then
+-- With `ended` 'rename', gives an arrival under a uid the id of its work. Earlier releases compare only that.
+local function rename(object, who)
+  local at = ARGV[7] == 'rename' and call('ZSCORE', object.arrivals, who.uid)
+  if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
+    call('ZREM', object.arrivals, who.uid)
+    note_name(object, who.id, who.name)
+  end
+end
+
+local function count_arrival(object, who, pod)
+  local is_new = participants.is_new(object, object.arrivals, who)
+  if is_new and object.state.phase ~= 'Waiting' and arrived(object) >= number(object, 'expected') then
     return OPEN
   end
-  add_arrival(object, id, known_as(object, id, ARGV[3]))
+  participants.note(object, who, is_new)
+  if who.attempt ~= '' then
+    call('ZADD', object.cycles, object.state.cycle, who.uid) -- there the controller of any release looks for a pod
+  end
+  if pod ~= '' then
+    notes.put(object, 'present', who.id, pod)
+  end
+  if not is_new then
+    rename(object, who)
+    change(object, 'repeats', text(number(object, 'repeats') + 1))
+    return ALREADY
+  end
+  add_arrival(object, participants.unused(object.arrivals, who.id), coming.name(object, who.id, who.name))
   return ARRIVED
 end
 
 -- Counts the arrival and returns the reply without its last item, the reason.
 local function arrive(object, request, id)
   local cycle = object.state.cycle
-  local code = count_arrival(object, id)
+  local is_refused = object.state.phase == 'Failed' and (ARGV[7] or '') == ''
+  local code = is_refused and FAILED or count_arrival(object, participants.of(id, 3), ARGV[6] or '')
   local count, expected, needed = arrived(object), number(object, 'expected'), target(object)
   local next_change = until_moment(deadline(object))
   if code == ARRIVED then
     open_if_complete(object)
-    tell_progress(object, arrived(object), target(object), missing_names(object))
+    tell_progress(object, progress(object))
   end
   local phase = tonumber(object.state.lastcycle or '0') >= tonumber(cycle) and 'Open' or object.state.phase
   local reply = {code, next_change, object.epoch, cycle, count, expected, needed, phase}

@@ -1,6 +1,6 @@
 -- Restores a barrier that Redis has lost, from its last status: epoch, arrivals and outcome.
 -- KEY: object
--- ARGV: owner labels expected quorum timeout cyclic keyttl within epoch created phase ended reason cycle (id at name)*
+-- ARGV: (those of barrier_define) within epoch created phase ended reason cycle reopened deadline (id at name)*
 -- REPLY: code next_change_ms epoch owner restored
 -- GUARANTEE: acts only where no such object exists, and restores no epoch that has ended since.
 
@@ -10,12 +10,13 @@ local function read_arguments()
     fields = {
       owner = ARGV[1], labels = ARGV[2], expected = text(whole(3, 'expected', 1)),
       quorum = text(whole(4, 'quorum', 0)), timeout = text(whole(5, 'timeout', 0)),
-      cyclic = ARGV[6] == '1' and '1' or '0', keyttl = keys.ttl_argument(7),
+      cyclic = ARGV[6] == '1' and '1' or '0', keyttl = keys.ttl_argument(7), onfailure = ARGV[8],
     },
-    epoch = text(whole(9, 'epoch', 0)), created = text(whole(10, 'created', 0)), phase = ARGV[11],
-    decided = text(whole(12, 'decided', 0)), reason = ARGV[13], cycle = whole(14, 'cycle', 1), arrivals = {},
+    epoch = text(whole(10, 'epoch', 0)), created = text(whole(11, 'created', 0)), phase = ARGV[12],
+    decided = text(whole(13, 'decided', 0)), reason = ARGV[14], cycle = whole(15, 'cycle', 1), arrivals = {},
+    reopened = whole(16, 'reopened', 0), deadline = whole(17, 'deadline', 0),
   }
-  for i = 15, #ARGV, 3 do
+  for i = 18, #ARGV, 3 do
     lost.arrivals[#lost.arrivals + 1] = {id = ARGV[i], at = text(whole(i + 1, 'at_ms', 0)), name = ARGV[i + 2] or ''}
   end
   return lost
@@ -38,7 +39,7 @@ local function restore_phase(object, lost)
 end
 
 local function revive(object, lost)
-  revive_latch(object, lost.fields, begin_epoch, lost.epoch, lost.created, ARGV[8])
+  revive_latch(object, lost.fields, begin_epoch, lost.epoch, lost.created, ARGV[9])
   for _, arrival in ipairs(lost.arrivals) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
     note_name(object, arrival.id, arrival.name)
@@ -48,6 +49,14 @@ local function revive(object, lost)
   end
   restore_phase(object, lost)
   set_deadline(object)
+  if lost.reopened > 0 then
+    change(object, 'reopened', text(lost.reopened))
+    if lost.deadline > 0 then
+      change(object, 'deadline', text(lost.deadline))
+    else
+      clear_fields(object, {'deadline'})
+    end
+  end
   record(object, 'restored', '', '', text(arrived(object)), 'for ' .. lost.fields.owner)
   open_if_complete(object)
   advance(object)

@@ -4,7 +4,7 @@
 -- REPLY: code next_change_ms now_ms arrived waiting fields_count (field value)*
 -- REPLY: arrivals_count (arrival at_ms name)*
 -- REPLY: waiters_count (request who)*
--- REPLY: coming_count (id name)*
+-- REPLY: coming_count (id name failure)*
 -- GUARANTEE: consistent within itself; the list is bounded, the count is not.
 
 operation('barrier_read', FREES, function()

@@ -17,7 +17,7 @@ end
 -- Counts an arrival again that a failover has lost. Returns the cycle to wait for.
 local function arrive_again(object, holder, wanted)
   local current = tonumber(object.state.cycle)
-  if object.state.phase ~= 'Waiting' or wanted < current or call('ZSCORE', object.arrivals, holder) then
+  if object.state.phase ~= 'Waiting' or wanted < current or participants.has(object, object.arrivals, holder) then
     return wanted
   end
   add_arrival(object, holder, '')
@@ -47,16 +47,17 @@ operation('barrier_wait', GROWS, function()
   end
   if code == WAITING then
     register(object, request)
+    resume_deadline(object)
   else
     unregister(object, request)
   end
-  local missing = missing_names(object)
-  tell_progress(object, arrived(object), target(object), missing)
+  local present, needed, missing = progress(object)
+  tell_progress(object, present, needed, missing)
   finish(object)
-  local count = code == OPEN and is_cyclic(object) and target(object) or arrived(object)
+  local count = code == OPEN and is_cyclic(object) and needed or present
   return {
     code, code == WAITING and look_again(object, deadline(object), request) or -1, object.epoch, wanted, count,
-    target(object), code == OPEN and open_for(object, 'opened') or until_moment(deadline(object)),
+    needed, code == OPEN and open_for(object, 'opened') or until_moment(deadline(object)),
     object.state.reason or missing or '',
   }
 end)

@@ -1,19 +1,107 @@
--- Notes the pods that are known to arrive at a barrier, or to be done in a wait group. Replaces those noted before.
+-- Notes the participants that a barrier or a wait group waits for, in place of those noted before. A `failure` is
+-- '<at_ms> <owed> <sentence>\n<json>', empty for one that is at work, or '-' to remove it. `unlisted` more are at work.
 -- KEY: object
--- ARGV: (id name)*
--- REPLY: code next_change_ms
--- GUARANTEE: for people only: no decision depends on it.
+-- ARGV: epoch unlisted (id name failure)*
+-- REPLY: code next_change_ms lost
+-- GUARANTEE: a failure stays until its work is tried again or counts; a report on another epoch has no effect.
 
-operation('latch_expect', GROWS, function()
-  local object = latch()
-  if not object.epoch then
-    return {ABSENT, -1}
+local RECORDED = 50 -- failures of one report that the history gets
+
+-- Returns the participants of the arguments, and whether one has failed.
+local function read_arguments()
+  local list, has_failure = {}, false
+  for i = 3, math.min(#ARGV, LONGEST_ARGS), 3 do
+    local at, lost, rest = string.match(ARGV[i + 2] or '', '^(%d+) (%d+) (.*)')
+    list[#list + 1] = {
+      id = ARGV[i], name = ARGV[i + 1] or '', at = tonumber(at or ''), lost = lost, rest = rest,
+      is_gone = ARGV[i + 2] == '-',
+    }
+    has_failure = has_failure or at
+  end
+  return list, has_failure
+end
+
+-- Stores the failure of a participant, unless it is known; or removes a former one.
+local function note_failure(object, each, rank)
+  local known = coming.failure(object, each.id)
+  if not each.at then
+    notes.drop(object, 'failure', each.id)
+    object.changed = object.changed or known
+  elseif not known or known.sentence .. '\n' .. known.json ~= each.rest then
+    local is_same = known and math.abs(known.at - each.at) < 1000 -- Kubernetes has the time in seconds
+    local at = is_same and known.at or math.min(NOW, each.at + 999)
+    notes.put(object, 'failure', each.id, text(at) .. ' ' .. each.lost .. ' ' .. each.rest)
+    object.changed = true
+    if not is_same and rank <= RECORDED then
+      record(object, 'participant-failed', each.id, '', '', string.match(each.rest, '^[^\n]*'), each.name)
+    end
+  end
+end
+
+local function replace(object, counted, list)
+  local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\n'), {}
+  for _, each in ipairs(list) do
+    given[each.id] = true
+    if each.at and each.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
+      each.at, each.is_gone = nil, true
+    end
+  end
+  for _, each in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+    list[#list + 1] = each.failure and not given[each.id] and each or nil
   end
   call('UNLINK', object.coming)
-  for i = 1, #ARGV, 2 do
-    call('ZADD', object.coming, text(i), ARGV[i] .. '\n' .. (ARGV[i + 1] or ''))
+  for rank, each in ipairs(list) do
+    if not participants.has(object, counted, each.id) then
+      if given[each.id] then
+        note_failure(object, each, rank)
+      end
+      if not each.is_gone then
+        call('ZADD', object.coming, (each.at or each.failure) and rank - #list or 1, each.id .. '\n' .. each.name)
+      end
+    end
   end
-  object.changed = true
+  object.changed = object.changed or before ~= table.concat(members(object.coming, 0, LONGEST_ARGS), '\n')
+end
+
+-- Returns the arrivals that are lost for good if the latch cannot open without them, else 0. Fails it if its spec says
+-- so.
+local function judge(object, kind, living)
+  local lost, cause = 0, nil
+  for _, each in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
+    local failure = each.failure
+    if not failure then
+      living = living + 1
+    elseif failure.lost > 0 then
+      lost = lost + failure.lost
+      cause = cause or failure.at > number(object, 'reopened') and failure.sentence
+    end
+  end
+  local phase = object.state.phase
+  if phase ~= 'Waiting' and phase ~= 'Failed' or not kind.is_blocked(object, lost, living) then
+    return 0
+  elseif phase == 'Waiting' and cause and failing.is_eager(object) then
+    failing.fail(object, text(NOW), cause, kind.progress(object))
+  end
+  return lost
+end
+
+operation('latch_expect', GROWS, function()
+  local epoch, unlisted = ARGV[1], whole(2, 'unlisted', 0)
+  local list, has_failure = read_arguments()
+  local object, kind = failing.latch(has_failure and epoch == '' and MAKES or USES)
+  if not object.epoch or epoch ~= '' and epoch ~= object.epoch then
+    finish(object)
+    return {ABSENT, -1, 0}
+  end
+  replace(object, object[kind.counted], list)
+  local lost = judge(object, kind, unlisted)
+  if has_failure and object.changed then
+    change(object, 'progress', '0') -- waiters hear of a failure at once
+    tell_progress(object, kind.progress(object))
+  end
   finish(object)
-  return {UPDATED, -1}
+  if object.parent and not object.changed then -- the list is a new key in Redis
+    call('PEXPIRE', object.coming, math.max(1, call('PTTL', object.meta)))
+  end
+  return {UPDATED, -1, lost}
 end)

@@ -53,16 +53,23 @@ end
 do -- Barrier, WaitGroup and Gate are latches
   --@include lib/latch
   --@include lib/latch_lifecycle
+  --@include lib/notes
+  --@include lib/participants
+  --@include lib/coming
+  --@include lib/failing
   --@include lib/snapshot
   --@include latch_delete
   --@include latch_leave
   --@include latch_expect
+  --@include latch_fail
+  --@include latch_reopen
 
   do
     --@include lib/barrier
     --@include barrier_define
     --@include barrier_arrive
     --@include barrier_wait
+    --@include barrier_withdraw
     --@include barrier_read
     --@include barrier_reset
     --@include barrier_import

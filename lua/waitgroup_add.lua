@@ -1,23 +1,33 @@
 -- Adds a named member, or a number of unnamed ones.
 -- KEY: object
--- ARGV: request member count name
+-- ARGV: request member count name attempt pool
 -- REPLY: code next_change_ms epoch cycle counter anonymous phase
 -- GUARANTEE: a name counts once an epoch; a retry answers as the first call did.
 
-local function add(object, member, count)
+-- True if a member is done, and so cannot be added. A new attempt at its work can, in a later round.
+local function is_done(object, who)
+  return call('ZSCORE', object.finished, who.uid)
+    or object.state.phase ~= 'Done' and notes.get(object, 'counted', who.id)
+end
+
+local function add(object, who, count)
+  local member = who.id
   if member == '' then
     change(object, 'anonymous', text(number(object, 'anonymous') + count))
-  elseif call('ZSCORE', object.members, member) or call('ZSCORE', object.finished, member) then
+  elseif call('ZSCORE', object.members, member) or is_done(object, who) then
     return repeated(object)
   else
     call('ZADD', object.members, text(NOW), member)
-    note_name(object, member, ARGV[4])
+    note_name(object, member, who.name)
   end
   change(object, 'added', text(number(object, 'added') + count))
-  if object.state.phase ~= 'Waiting' then
+  if object.state.phase == 'Idle' or object.state.phase == 'Done' then
     begin_round(object)
   end
-  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), ARGV[4])
+  if member == '' and who.pool ~= '' then
+    notes.add(object, 'added', who.attempt, count)
+  end
+  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), who.name)
   return ADDED
 end
 

@@ -1,37 +1,65 @@
 -- Marks a named member done, or a number of unnamed ones. The last one ends the round and releases all waiters.
 -- KEY: object
--- ARGV: request member count name
+-- ARGV: request member count name attempt pool
 -- REPLY: code next_change_ms epoch cycle counter anonymous phase
 -- GUARANTEE: a name counts once an epoch; never below zero; a retry answers as the first call did.
 
--- A name that was never added counts for one of the unnamed members.
-local function take_off(object, member, count)
-  if member ~= '' and call('ZSCORE', object.finished, member) then
-    return repeated(object)
-  elseif member ~= '' and call('ZREM', object.members, member) == 1 then
-    return FINISHED
-  end
+local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
-  if left < 0 then
-    return BELOW
+  if left >= 0 then
+    change(object, 'anonymous', text(left))
   end
-  change(object, 'anonymous', text(left))
-  return FINISHED
+  return left >= 0
 end
 
-local function finish_members(object, member, count)
-  local code = take_off(object, member, count)
-  if code == FINISHED then
-    if member ~= '' then
-      call('ZADD', object.finished, text(NOW), member)
-    end
-    local name = known_as(object, member, ARGV[4])
-    record(object, 'finished', member, '', text(count), 'counter=' .. text(counter(object)), name)
-    if counter(object) == 0 then
-      end_round(object)
-    end
+-- Returns how many unnamed members are done, or nil if there are too few. Of a repeated Job, those count that it has
+-- added itself, and those beyond its earlier attempts.
+local function finish_unnamed(object, who, count)
+  if who.pool == '' then
+    return take_unnamed(object, count) and count or nil
   end
-  return code
+  local own = math.min(count, notes.count(object, 'added', who.attempt))
+  local new = participants.beyond(object, who, count - own)
+  if not take_unnamed(object, own + new) then
+    return nil
+  end
+  notes.add(object, 'added', who.attempt, -own)
+  participants.tally(object, who, count - own, new)
+  return own + new
+end
+
+-- Returns the same for a named member. A name that was never added counts for one of the unnamed members.
+local function finish_named(object, who)
+  local is_member = call('ZREM', object.members, who.id, who.uid) > 0
+  local at = tonumber(call('ZSCORE', object.finished, who.uid) or '') or math.huge
+  if not is_member and (at <= number(object, 'done') or notes.last(object, 'tried', who.uid)) then
+    return 0
+  end
+  local is_new = is_member or participants.is_new(object, object.finished, who)
+  if is_new and not is_member and not take_unnamed(object, 1) then
+    return nil
+  end
+  participants.note(object, who, is_new)
+  if is_new then
+    call('ZADD', object.finished, text(NOW), participants.unused(object.finished, who.uid))
+    note_name(object, who.uid, who.name)
+  end
+  return is_new and 1 or 0
+end
+
+local function finish_members(object, who, count)
+  local done = (who.id == '' and finish_unnamed or finish_named)(object, who, count)
+  if not done then
+    return BELOW
+  elseif done == 0 then
+    return repeated(object)
+  end
+  local name = coming.name(object, who.id, who.name)
+  record(object, 'finished', who.id, '', text(done), 'counter=' .. text(counter(object)), name)
+  if counter(object) == 0 and object.state.phase ~= 'Failed' then
+    end_round(object)
+  end
+  return FINISHED
 end
 
 operation('waitgroup_done', FREES, function()

@@ -4,7 +4,8 @@
 -- REPLY: code next_change_ms now_ms counter waiting members finished fields_count (field value)*
 -- REPLY: members_count (member at_ms name)*
 -- REPLY: waiters_count (request who)*
--- REPLY: coming_count (id name)*
+-- REPLY: coming_count (id name failure)*
+-- REPLY: finished_count (member at_ms name)*
 -- GUARANTEE: consistent within itself; the list is bounded, the count is not.
 
 operation('waitgroup_read', FREES, function()
@@ -17,5 +18,7 @@ operation('waitgroup_read', FREES, function()
     READ, -1, text(NOW), counter(object), waiting(object), call('ZCARD', object.members),
     call('ZCARD', object.finished),
   }
-  return snapshot(object, head, object.members, limit, waiters_limit, object.finished)
+  local reply = snapshot(object, head, object.members, limit, waiters_limit, object.finished)
+  append_named(reply, object, object.finished, limit)
+  return reply
 end)

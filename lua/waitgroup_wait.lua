@@ -1,7 +1,7 @@
 -- Answers whether the awaited round has ended, and counts the waiter until it has.
 -- KEY: object
 -- ARGV: request cycle allow_idle who
--- REPLY: code next_change_ms epoch cycle counter added open_for_ms phase
+-- REPLY: code next_change_ms epoch cycle counter added open_for_ms reason
 -- GUARANTEE: a waiter that subscribed before this call misses nothing after it.
 
 operation('waitgroup_wait', GROWS, function()
@@ -17,11 +17,15 @@ operation('waitgroup_wait', GROWS, function()
   if phase == 'Done' or number(object, 'lastcycle') >= wanted or (phase == 'Idle' and allow_idle) then
     code = OPEN
     unregister(object, request)
+  elseif phase == 'Failed' then
+    code = FAILED
   else
     register(object, request)
   end
-  tell_progress(object, counter(object), number(object, 'added'))
+  local left, added, trouble = progress(object)
+  tell_progress(object, left, added, trouble)
   finish(object)
   local open_ms = code == OPEN and open_for(object, 'done') or -1
-  return {code, -1, object.epoch, wanted, counter(object), number(object, 'added'), open_ms, phase}
+  local reason = code == FAILED and object.state.reason or trouble or ''
+  return {code, -1, object.epoch, wanted, left, added, open_ms, reason}
 end)

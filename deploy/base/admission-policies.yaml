@@ -49,8 +49,12 @@ spec:
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [UPDATE, DELETE]
-        resources: [pods]
+        resources: [pods, pods/status]
   validations:
+    - expression: >-
+        request.?subResource.orValue('') != 'status' || (object.status.phase == 'Failed'
+        && oldObject.spec.?schedulingGates.orValue([]).exists(gate, gate.name == 'konductor.io/wait'))
+      message: The controller may change no status of a pod but to fail one that waits behind its scheduling gate.
     - expression: >-
         request.operation == 'DELETE' ||
         (object.spec.containers == oldObject.spec.containers
@@ -75,6 +79,30 @@ spec:
         request.operation != 'DELETE' ||
         oldObject.metadata.?annotations['konductor.io/on-lost'].orValue('') == 'delete-pod'
       message: The controller may delete no pods but those with the annotation konductor.io/on-lost=delete-pod.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: konductor-tombstones
+  labels:
+    app.kubernetes.io/name: konductor
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/part-of: konductor
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: konductor
+      expression: request.userInfo.username in ['system:serviceaccount:konductor-system:konductor-controller', 'system:serviceaccount:konductor-system:konductor-webhook']
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE, DELETE]
+        resources: [configmaps]
+  validations:
+    - expression: request.name.startsWith('konductor-tombstone-')
+      message: Konductor may create and delete no ConfigMaps but its tombstones.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -136,6 +164,19 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
 spec:
   policyName: konductor-controller-pods
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: konductor-tombstones
+  labels:
+    app.kubernetes.io/name: konductor
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/part-of: konductor
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  policyName: konductor-tombstones
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1

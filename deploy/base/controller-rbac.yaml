@@ -31,6 +31,9 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch, delete]
+  - apiGroups: [""]
+    resources: [pods/status]
+    verbs: [patch]
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch]
@@ -70,7 +73,8 @@ subjects:
     name: konductor-controller
     namespace: konductor-system
 ---
-# In its own namespace, the password and the certificate of Redis, and the policy with the namespaces that may connect.
+# In its own namespace: the tombstones of deleted pods, the password and the certificate of Redis, and the policy with
+# the namespaces that may connect.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -82,6 +86,9 @@ metadata:
     app.kubernetes.io/part-of: konductor
     app.kubernetes.io/version: "0.1.0"
 rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [list, watch, delete]
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [konductor-redis]

@@ -26,6 +26,14 @@ rules:
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [get]
+  # A Job made by hand repeats one of the other Jobs of its CronJob.
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list]
+  # The tombstone of a deleted pod has what the API server says of it.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get]
   # Which gates a gate waits for decides whether it waits for itself. An object that a template names and that does not
   # exist is a warning.
   - apiGroups: [konductor.io]
@@ -62,7 +70,7 @@ subjects:
     name: konductor-webhook
     namespace: konductor-system
 ---
-# It makes and renews its certificate, which all replicas share, and lets the API server trust it.
+# It writes tombstones. It makes and renews its certificate, which all replicas share, and lets the API server trust it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -74,6 +82,9 @@ metadata:
     app.kubernetes.io/part-of: konductor
     app.kubernetes.io/version: "0.1.0"
 rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]

@@ -90,6 +90,12 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              onFailure:
+                description: Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits.
+                type: string
+                enum:
+                - Wait
+                - Fail
             required:
             - expected
             x-kubernetes-validations:
@@ -155,38 +161,48 @@ spec:
                 description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
                   and 168h for kinds that open.
                 type: string
-              waiting: &id012
+              onFailure: &id012
+                description: Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits.
+                type: string
+                enum:
+                - Wait
+                - Fail
+              waiting: &id013
                 description: The number of waiters.
                 type: integer
                 format: int64
-              cycle: &id013
+              cycle: &id014
                 description: The current cycle.
                 type: integer
                 format: int64
-              lastOpenedCycle: &id014
+              lastOpenedCycle: &id015
                 description: The last cycle that opened.
                 type: integer
                 format: int64
-              deadline: &id015
+              deadline: &id016
                 description: The time at which it fails unless it is open.
                 type: string
                 format: date-time
-              openedAt: &id016
+              openedAt: &id017
                 description: The time at which it opened.
                 type: string
                 format: date-time
-              failedAt: &id017
+              failedAt: &id018
                 description: The time at which it failed.
                 type: string
                 format: date-time
-              reason: &id018
+              reason: &id019
                 description: The reason of the failure.
                 type: string
-              arrivalsTotal: &id019
+              reopenedAt: &id020
+                description: The time of its last reopening.
+                type: string
+                format: date-time
+              arrivalsTotal: &id021
                 description: The number of arrivals, listed or not.
                 type: integer
                 format: int64
-              arrivals: &id020
+              arrivals: &id022
                 description: The arrivals.
                 type: array
                 items:
@@ -202,7 +218,7 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              missing: &id021
+              missing: &id023
                 description: Pods that are known to arrive, by their annotations, and have not.
                 type: array
                 items:
@@ -214,7 +230,45 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              waiters: &id022
+              failures: &id024
+                description: The participants that have failed, and were not started again.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    id:
+                      description: The arrival ID.
+                      type: string
+                    name:
+                      description: The name of its Job, with the index, or of its pod.
+                      type: string
+                    reason:
+                      description: Why it has failed.
+                      type: string
+                    at:
+                      description: The time at which it failed.
+                      type: string
+                      format: date-time
+                    lost:
+                      description: The arrivals that its Job owes; 0 for a pod without a Job.
+                      type: integer
+                      format: int64
+                    job:
+                      description: Its Job.
+                      type: string
+                    pod:
+                      description: The pod that failed last.
+                      type: string
+                    container:
+                      description: The container that failed.
+                      type: string
+                    cronJob:
+                      description: The CronJob of its Job.
+                      type: string
+                    scheduled:
+                      description: The time for which its Job was scheduled.
+                      type: string
+              waiters: &id025
                 description: The waiters.
                 type: array
                 items:
@@ -236,13 +290,13 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id023
+              counters: &id026
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              progress: &id024
+              progress: &id027
                 type: string
                 description: Arrived of expected, such as 3/5.
               keys:
@@ -262,19 +316,22 @@ spec:
                     cyclic: *id009
                     keyed: *id010
                     keyTTL: *id011
-                    waiting: *id012
-                    cycle: *id013
-                    lastOpenedCycle: *id014
-                    deadline: *id015
-                    openedAt: *id016
-                    failedAt: *id017
-                    reason: *id018
-                    arrivalsTotal: *id019
-                    arrivals: *id020
-                    missing: *id021
-                    waiters: *id022
-                    counters: *id023
-                    progress: *id024
+                    onFailure: *id012
+                    waiting: *id013
+                    cycle: *id014
+                    lastOpenedCycle: *id015
+                    deadline: *id016
+                    openedAt: *id017
+                    failedAt: *id018
+                    reason: *id019
+                    reopenedAt: *id020
+                    arrivalsTotal: *id021
+                    arrivals: *id022
+                    missing: *id023
+                    failures: *id024
+                    waiters: *id025
+                    counters: *id026
+                    progress: *id027
               keysTotal:
                 type: integer
                 format: int64

@@ -31,9 +31,9 @@ class Subject(Checked):
 
 
 @command("explain", example="koncli explain semaphore/load-concurrency")
-@argument("subject", type=Subject(), required=False, metavar="[KIND/NAME|POD|HOLDER]")
+@argument("subject", type=Subject(), required=False, metavar="[KIND/NAME|JOB|POD|HOLDER]")
 def explain(app: App, subject: str | None) -> None:
-    """Explain what is stuck: everything in the namespace, or one object, pod or holder.
+    """Explain what is stuck: everything in the namespace, or one object, Job, pod or holder.
 
     Without an argument, deadlocks come first, then waits that only end if a user changes something, then the longest.
     With one, the reasons follow: for which holders it waits, and what those wait for.
@@ -54,7 +54,9 @@ def explain(app: App, subject: str | None) -> None:
 def _overview(app: App, found: Overview) -> str:
     """Return a line for each deadlock and each object that is waited for."""
     lines = [
-        app.out.paint(each.text, "red" if each.certain else "yellow") if each.deadlock else each.text
+        app.out.paint(each.text, "red" if each.certain or each.failed else "yellow")
+        if each.deadlock or each.failed
+        else each.text
         for each in found.stuck
     ]
     if lines:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from koncli.failing_verbs import add_failing_verbs, on_failure_option
 from koncli.kind_group import kind_group
 from koncli.output import remind_of_runs
 from koncli.parameters import (
@@ -41,6 +42,7 @@ arrival_option = option(
 @option("--quorum", type=COUNT, help="Open early, after this many arrivals.")
 @timeout_option("Fail if it is not open this long after its creation or reset.")
 @option("--cyclic", is_flag=True, help="Start a new cycle each time it opens.")
+@on_failure_option
 @keying_options
 @label_option
 def create(
@@ -161,3 +163,6 @@ def _arrival_id(app: App, argument: str | None, arrival_id: str | None, holder: 
 
 def _with_cycle(fields: dict[str, object], cycle: int | None) -> dict[str, object]:
     return fields if cycle is None else {**fields, "cycle": cycle}
+
+
+add_failing_verbs(barrier, Kind.BARRIER, "extract-complete")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from koncli.failing_verbs import add_failing_verbs, on_failure_option
 from koncli.kind_group import kind_group
 from koncli.output import message, remind_of_runs
 from koncli.parameters import (
@@ -48,10 +49,11 @@ _member_options = combined(
     metavar="DURATION",
     help="Has no effect, accepted for older scripts: a wait group exists until it is deleted.",
 )
+@on_failure_option
 @keying_options
 @label_option
 def create(app: App, /, *, name: str, ttl: str | None, labels: tuple[tuple[str, str], ...], **options: Any) -> None:  # noqa: ANN401 - the other arguments of the library
-    """Create a wait group, or update its labels."""
+    """Create a wait group, or update it to exactly these values."""
     ref = app.ref(Kind.WAITGROUP, name)
     if ttl is not None:
         message(f"{ref.id}: --ttl has no effect, it exists until it is deleted")
@@ -128,3 +130,6 @@ def wait(app: App, *, name: str, timeout: str | None, allow_idle: bool, must_exi
     fields: dict[str, object] = {"phase": phase, "added": finished.added, "round": finished.round}
     app.report(ref, f"{ref.id} is {finished.summary}", fields)
     remind_of_runs(ref, finished.open_ms)
+
+
+add_failing_verbs(waitgroup, Kind.WAITGROUP, "workers")

@@ -44,9 +44,9 @@ class Admission:
 
 
 def as_pod_of(
-    template: Mapping[str, Any], added_labels: Mapping[str, str], *, indexed: bool = False
+    template: Mapping[str, Any], added_labels: Mapping[str, str], *, index: int | None = None
 ) -> Mapping[str, Any]:
-    """Return a pod template with the labels that its controller adds; with `indexed`, also a completion index."""
+    """Return a pod template with the labels that its controller adds; also with a completion `index`."""
     metadata = template.get("metadata")
     if metadata is not None and not isinstance(metadata, Mapping):
         return template
@@ -55,8 +55,9 @@ def as_pod_of(
     if not isinstance(labels, Mapping) or not isinstance(annotations, Mapping):
         return template
     added = {**metadata, "labels": {**labels, **added_labels}}
-    if indexed:
-        added["annotations"] = {**annotations, JOB_INDEX: "0"}
+    if index is not None:
+        added["labels"][JOB_INDEX] = str(index)
+        added["annotations"] = {**annotations, JOB_INDEX: str(index)}
     return {**template, "metadata": added}
 
 

@@ -6,14 +6,13 @@ import asyncio
 import contextlib
 import threading
 import time
-from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final
 
 from koncli.follow import Follower
-from koncli.local.jobs import COMPLETE
-from koncli.local.pod import FAILED, SUCCEEDED
-from konductor_core.errors import BarrierFailed, BelowZero, Denied, InvalidInput, KonductorError, NotFound
-from konductor_core.flows import gates, snapshots, upkeep
+from koncli.local.arrivals import LocalArrivals
+from koncli.local.bodies import deployment_body, job_body, pod_body
+from konductor_core.errors import Denied, InvalidInput, KonductorError, NotFound
+from konductor_core.flows import gates, snapshots
 from konductor_core.flows.objects import resolve
 from konductor_core.gates.evaluate import is_news, judge, references
 from konductor_core.gates.facts import FACTS, Fact, fact_of
@@ -27,14 +26,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
     from pathlib import Path
 
-    from koncli.local.jobs import Job
     from koncli.local.pod import Pod
-    from koncli.local.replicas import Replicas
     from koncli.local.workload import Workload
     from konductor_core import AsyncKonductor, Konductor
     from konductor_core.models import Status
     from konductor_core.models.manifests import Manifest
-    from konductor_core.pods.coordination import Arrive
 
 _RETRY_S: Final = 1.0
 """Pause after an error of Redis."""
@@ -109,14 +105,6 @@ class RunObjects:
                         lines.append(f"{ref.id}: released what {holder} still held")
         return lines
 
-    def arrive(self, target: Arrive, pod: Pod) -> str:
-        """Arrive for a pod that has ended; return a line about it. Raises what the library's `arrive` raises."""
-        ref = self._client.driver.run(resolve(target.ref(self._client.namespace), pod.spec.coordination.run))
-        done = getattr(self._handle(target.kind, ref.name, ref.key), target.verb)(
-            pod.identity.arrival, name=pod.arrival_name
-        )
-        return f"{ref.id}: {done.summary}{done.remark}"
-
     def refresh(self) -> None:
         """Read all objects of the manifests once more, as far as they can be read, and report no more changes."""
         self._on_change = lambda *_: None
@@ -173,27 +161,16 @@ class LocalController:
         self._say = say
         self._is_over = is_over
         self._keep = keep
-        self._expected: defaultdict[Arrive, dict[str, str]] = defaultdict(dict)
-        """The names of the pods that arrive at an object, by their arrival IDs."""
-        self._noting = asyncio.Lock()
+        self.arrivals = LocalArrivals(k, say, is_over)
 
     async def run(self, pod: Pod) -> None:
         """Schedule a pod, run it until it ends, and clean up after it."""
-        await self._expect(pod)
+        await self.arrivals.report([pod])
         await self._schedule(pod)
         watching = asyncio.create_task(self._watch_grants(pod))
         await pod.run()
         watching.cancel()
         await self._clean_up(pod)
-
-    async def _expect(self, pod: Pod) -> None:
-        """Let the status of barriers and wait groups name the pod as long as it is missing there."""
-        for each in pod.spec.coordination.arrives:
-            self._expected[each][pod.identity.arrival] = pod.arrival_name
-            async with self._noting:  # a list must not replace a later one
-                with contextlib.suppress(KonductorError):
-                    keys = ObjectKeys(self._k.namespace, each.kind, each.name, each.key)
-                    await self._k.driver.run(upkeep.expect(keys, self._expected[each]))
 
     async def _schedule(self, pod: Pod) -> None:
         """Hold back a pod with `wait-mode: schedule` until its waits have ended; fail it if one never can."""
@@ -217,7 +194,7 @@ class LocalController:
         for wait in pod.spec.coordination.waits:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
             try:
-                holder = {"holder": pod.identity.arrival, "name": pod.arrival_name} if wait.kind is Kind.BARRIER else {}
+                holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}
                 ref = await self._k.driver.run(resolve(wait.ref(self._k.namespace), pod.spec.coordination.run))
                 await getattr(self._k, wait.kind.key)(ref.name, key=ref.key or None).wait(timeout, **holder)
             except KonductorError as error:
@@ -238,6 +215,7 @@ class LocalController:
             pod.terminate()
         else:
             self._say(f"pod {pod.name} has lost {lost}: it is deleted")
+            pod.evicted = True
             await pod.fail("LeaseLost")
 
     async def _clean_up(self, pod: Pod) -> None:
@@ -248,24 +226,9 @@ class LocalController:
         except KonductorError as error:
             if not self._is_over():
                 self._say(f"the leases of pod {pod.name} could not be released: {error}")
-        await self._arrive(pod)
+        await self.arrivals.report([pod])
         if not self._keep:
             await asyncio.to_thread(pod.remove_volumes)
-
-    async def _arrive(self, pod: Pod) -> None:
-        wanted = pod.spec.coordination
-        counts = not pod.deleted and (
-            wanted.arrive_on == "completion" or (wanted.arrive_on == "success" and pod.phase == SUCCEEDED)
-        )
-        for each in wanted.arrives if counts else ():
-            try:
-                line = await asyncio.to_thread(self._objects.arrive, each, pod)
-                self._say(f"{line} (pod {pod.name} has ended)")
-            except (BarrierFailed, BelowZero) as error:
-                self._say(f"pod {pod.name} arrives in vain: {error}")
-            except KonductorError as error:
-                if not self._is_over():
-                    self._say(f"pod {pod.name} could not arrive at {each.id}: {error}")
 
 
 def _lost_grant(folder: Path) -> str:
@@ -353,33 +316,11 @@ class GateLoop:
 def _body(workload: Workload, reference: ObjectRef) -> Mapping[str, Any] | None:
     """Return a Job, Deployment or Pod of the run as the API server would, with the fields that gates read."""
     if reference.kind == "Job":
-        return next((_job(each) for each in workload.jobs if each.name == reference.name), None)
+        return next(
+            (job_body(each, reference.namespace) for each in workload.jobs if each.name == reference.name), None
+        )
     if reference.kind == "Deployment":
         deployment = f"deployment/{reference.name}"
-        return next((_deployment(each) for each in workload.replicas if each.reference == deployment), None)
+        return next((deployment_body(each) for each in workload.replicas if each.reference == deployment), None)
     pod = next((each for each in workload.pods if each.name == reference.name), None)
-    return None if pod is None else _pod(pod, is_bare=pod in workload.bare)
-
-
-def _job(job: Job) -> Mapping[str, Any]:
-    ended = job.phase in {COMPLETE, FAILED}
-    active = sum(pod.ended is None for pod in job.pods)
-    conditions = [{"type": job.phase, "status": "True", "reason": job.reason}] if ended else []
-    return {
-        "spec": {"completions": job.spec.completions},
-        "status": {"active": active, "succeeded": job.succeeded, "conditions": conditions},
-    }
-
-
-def _deployment(deployment: Replicas) -> Mapping[str, Any]:
-    replicas = sum(pod.ended is None and not pod.stopping for pod in deployment.pods)
-    counts = {"replicas": replicas, "updatedReplicas": replicas, "availableReplicas": deployment.available_replicas}
-    return {"spec": {"replicas": deployment.spec.replicas}, "status": counts}
-
-
-def _pod(pod: Pod, *, is_bare: bool) -> Mapping[str, Any]:
-    ready = {"type": "Ready", "status": "True" if pod.ready else "False"}
-    return {
-        "metadata": {} if is_bare else {"ownerReferences": [{"controller": True}]},
-        "status": {"phase": pod.phase, "conditions": [ready]},
-    }
+    return None if pod is None else pod_body(pod, is_bare=pod in workload.bare)

@@ -14,7 +14,7 @@ import time
 import uuid
 import zoneinfo
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -38,7 +38,8 @@ from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.models.manifests import Manifest
 from konductor_core.pods.annotations import CONNECTION_SECRET, URL_KEY
 from konductor_core.values.identity import GROUP, check_name
-from konductor_webhook.environment import NO_JOB, SCHEDULED, PodJob
+from konductor_core.work.schedules import SCHEDULED, job_name
+from konductor_webhook.environment import NO_JOB, PodJob
 
 if TYPE_CHECKING:
     from datetime import tzinfo
@@ -195,17 +196,24 @@ class Documents:
         metadata = _mapping(template, "metadata")
         annotations = {**_mapping(metadata, "annotations"), SCHEDULED: scheduled}
         job = {**template, "metadata": {**metadata, "annotations": annotations}}
-        self.add_job(f"{name}-{int(minute.timestamp()) // 60}", job, where, "spec.jobTemplate")
+        self.add_job(job_name(name, minute), job, where, "spec.jobTemplate")
 
     def add_job(self, name: str, body: Mapping[str, Any], where: str, path: str = "") -> None:
         """Add the Job at `path` of a document."""
         spec, place = _mapping(body, "spec"), f"{path}.spec.template".removeprefix(".")
         if template := self._template(spec, where, place):
             uid = str(uuid.uuid4())
-            pod = as_pod_of(template, job_labels(name, uid), indexed=spec.get("completionMode") == "Indexed")
             scheduled = _scheduled(_mapping(_mapping(body, "metadata"), "annotations").get(SCHEDULED))
-            injected = self._inject(pod, where, place, PodJob(completions_of(spec), scheduled))
-            self.jobs.append(read_job(Fields(body, where, self.refusals, path), injected, name, uid))
+
+            def injected(index: int | None) -> Fields:
+                pod = as_pod_of(template, job_labels(name, uid), index=index)
+                return self._inject(pod, where, place, PodJob(completions_of(spec), scheduled))
+
+            first = injected(0 if spec.get("completionMode") == "Indexed" else None)
+            job = read_job(Fields(body, where, self.refusals, path), first, name, uid)
+            annotations = _mapping(_mapping(template, "metadata"), "annotations")
+            policy = (job.pod.restart_policy,)
+            self.jobs.append(replace(job, annotations=annotations, pod_at=lambda at: read_pod(injected(at), policy)))
 
     def add_job_set(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add the Jobs of a JobSet. They start together."""

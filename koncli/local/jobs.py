@@ -56,7 +56,8 @@ class JobSpec:
     """One Job. Without `completions` it is a work queue: complete after a success, once no pod is left.
 
     `deadline_ms` counts from its start. `index_limit` limits the failures of each index, `max_failed` the number of
-    indexes that fail; None means no limit.
+    indexes that fail; None means no limit. `pod_at` returns the pod of an index, with its values for the variables
+    in the `annotations` of the template.
     """
 
     name: str
@@ -71,6 +72,8 @@ class JobSpec:
     max_failed: int | None = None
     failure_rules: tuple[FailureRule, ...] = ()
     success_rules: tuple[SuccessRule, ...] = ()
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    pod_at: Callable[[int], PodSpec] | None = None
 
 
 def read_job(document: Fields, template: Fields, name: str, uid: str) -> JobSpec:
@@ -249,6 +252,11 @@ class Job(PodOwner):
         """The number of pods that have succeeded."""
         return self._ledger.succeeded
 
+    @property
+    def completed_indexes(self) -> set[int]:
+        """The indexes that have succeeded."""
+        return self._ledger.done_indexes
+
     async def _work(self) -> tuple[str, str]:
         while (verdict := self._verdict()) is None:
             self._start_pods()
@@ -273,7 +281,7 @@ class Job(PodOwner):
 
     def _collect(self) -> None:
         for pod in self._tasks.collect():
-            success, index = pod.phase == SUCCEEDED, pod.identity.index
+            success, index = pod.phase == SUCCEEDED and not pod.interrupted, pod.identity.index
             remark = self._ledger.record(success=success, index=index, exits=pod.exits())
             if not success and not self._stopping:
                 self._back_off(pod, remark)

@@ -16,8 +16,6 @@ from koncli.local.probes import Prober
 from koncli.local.process import Exit, Process
 from konductor_core.errors import KonductorError
 from konductor_core.values.durations import to_text
-from konductor_core.values.identity import known_as
-from konductor_webhook.environment import JOB_NAME
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -91,6 +89,8 @@ class Pod:
         self.reason = ""
         self.deleted = False
         """True if it was stopped before it ended by itself."""
+        self.evicted = False
+        """True if it was deleted because it lost a lease."""
         self.started: float | None = None
         self.ended: float | None = None
         self.containers = {each.name: ContainerRun(each) for each in spec.containers}
@@ -116,12 +116,9 @@ class Pod:
         return self.identity.name
 
     @property
-    def arrival_name(self) -> str:
-        """The name under which people know its arrivals: that of its Job, else its own."""
-        identity = self.identity
-        return known_as(
-            identity.arrival, identity.name, identity.uid, self.spec.labels.get(JOB_NAME, ""), identity.index
-        )
+    def interrupted(self) -> bool:
+        """True if it was told to end, so that an exit code of 0 says nothing."""
+        return self.deleted or self.evicted
 
     @property
     def restarts(self) -> int:

@@ -173,7 +173,8 @@ class Runner:
         for line in await asyncio.to_thread(objects.define, changed, use_existing=use_existing):
             self.say(line)
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
-        self.workload = workload = Workload(self.documents, host, self, controller.run)
+        self.workload = workload = Workload(self.documents, host, self, controller.run, controller.arrivals.report)
+        controller.arrivals.jobs = workload.jobs
         self._gates = gates = GateLoop(k, workload, objects.existing)
         self._standstill = Standstill(k, lambda: workload.pods, self.say)
         loop = asyncio.get_running_loop()

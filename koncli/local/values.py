@@ -35,7 +35,7 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The identity of a pod. `index` is its completion index in an Indexed Job, `arrival` its arrival ID.
+    """The identity of a pod. `index` is its completion index in an Indexed Job.
 
     `labels` are those that its owner gives to this pod alone.
     """
@@ -45,7 +45,6 @@ class Identity:
     uid: str
     node: str
     index: int | None = None
-    arrival: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
 
 

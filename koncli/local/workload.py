@@ -39,9 +39,18 @@ class Workload:
     """The Jobs, Deployments, Pods and their like of a run, all started together as `kubectl apply` does."""
 
     def __init__(
-        self, documents: Documents, host: Host, events: PodEvents, run_pod: Callable[[Pod], Coroutine[Any, Any, None]]
+        self,
+        documents: Documents,
+        host: Host,
+        events: PodEvents,
+        run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
+        report: Callable[[list[Pod]], Coroutine[Any, Any, None]],
     ) -> None:
-        """Make what is to run; `run_pod` schedules a pod, runs it to its end and cleans up."""
+        """Make what is to run; `run_pod` schedules a pod, runs it to its end and cleans up.
+
+        `report` is called with the pods of each Job that has ended.
+        """
+        self._report = report
         self._host = host
         self._events = events
         self._run = run_pod
@@ -124,6 +133,7 @@ class Workload:
 
     async def _run_owner(self, owner: PodOwner) -> None:
         await owner.run()
+        await self._report(owner.pods)
         self._events.changed()
         if owner.phase == FAILED:
             self._fail(Failure(owner.reference, owner.reason, owner.failed_pod()))
@@ -138,11 +148,10 @@ class Workload:
         self._failed.set()
 
     def _make_job_pod(self, name: str, job: JobSpec, index: int | None) -> Pod:
-        spec = job.pod
+        spec = job.pod if index is None or job.pod_at is None else job.pod_at(index)
         if index is not None and not spec.hostname:
             spec = dataclasses.replace(spec, hostname=f"{job.name}-{index}")
-        arrival = f"{job.uid}/{index}" if index is not None else job.uid if job.completions == 1 else ""
-        return self._make_pod(name, spec, index, arrival)
+        return self._make_pod(name, spec, index)
 
     def _make_replica(self, name: str, spec: ReplicaSpec) -> Pod:
         numbered = {"statefulset.kubernetes.io/pod-name": name, "apps.kubernetes.io/pod-index": name.rpartition("-")[2]}
@@ -153,11 +162,10 @@ class Workload:
         name: str,
         spec: PodSpec,
         index: int | None = None,
-        arrival: str = "",
         labels: Mapping[str, str] | None = None,
     ) -> Pod:
         node, uid = spec.node or self._host.node, str(uuid.uuid4())
-        identity = Identity(name, self._host.namespace, uid, node, index, arrival or uid, labels or {})
+        identity = Identity(name, self._host.namespace, uid, node, index, labels or {})
         pod = Pod(identity, spec, self._host, self._events)
         self.pods.append(pod)
         return pod

@@ -27,6 +27,9 @@ EVENTS: Final = 50
 KEYS: Final = 20
 """Keys of one object that are shown: those in use, and those used last."""
 
+WAITERS: Final = 50
+"""Waiters that are listed of each key."""
+
 CALM: Final = 0.2
 """Seconds between two reads of one object, however often it changes."""
 
@@ -82,7 +85,7 @@ class Board:
             status: Status | None = handle.status()
         except NotFound:
             status = None
-        statuses = handle.keys(KEYS).statuses if status is not None and status.spec.keyed else ()
+        statuses = handle.keys(KEYS, waiters=WAITERS).statuses if status is not None and status.spec.keyed else ()
         events = handle.events(limit=EVENTS)
         with self._lock:
             if events:

@@ -9,6 +9,7 @@ from koncli.output import PHASE_COLORS
 from koncli.screen.layout import ALERT, DIM, HEADER, Column, Line, Section, Span
 from koncli.views import view_of
 from konductor_core.errors import one_line
+from konductor_core.explain.graph import failures
 from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
 EVENT_COLORS = {
     "failed": "red",
+    "participant-failed": "red",
     "expired": "red",
     "force-released": "red",
     "lost": "red",
@@ -65,7 +67,14 @@ def urgency(status: Status) -> int:
 def sections(picture: Picture, now: float) -> list[Section]:
     """Return the tables that have rows, the most important first. All list the most urgent objects first."""
     picture = replace(picture, objects=tuple(sorted(picture.objects, key=lambda seen: urgency(seen.status))))
-    made = (_objects(picture, now), _holders(picture, now), _waiters(picture, now), _events(picture))
+    made = (
+        _objects(picture, now),
+        _failures(picture),
+        _remedies(picture),
+        _holders(picture, now),
+        _waiters(picture, now),
+        _events(picture),
+    )
     return [section for section in made if section.total]
 
 
@@ -80,6 +89,24 @@ def _objects(picture: Picture, now: float) -> Section:
         age = _round(seen.now_ms(now) - seen.status.created_ms)
         rows.append((Span(seen.status.ref.id), Span(phase, PHASE_COLORS.get(phase, "")), Span(counts), Span(age)))
     return Section(columns, rows, len(rows))
+
+
+def _failures(picture: Picture) -> Section:
+    columns = (Column("FAILED", flexible=True), Column("OBJECT", flexible=True), Column("REASON", flexible=True))
+    rows = [
+        (Span(one_line(each.shown), "red"), Span(seen.status.ref.id), Span(one_line(each.reason)))
+        for seen in picture.objects
+        for each in failures(seen.status)
+    ]
+    return Section(columns, rows, len(rows))
+
+
+def _remedies(picture: Picture) -> Section:
+    """Return the commands for the first failure of each object, each in a line of its own so that it can be copied."""
+    failed = [each for seen in picture.objects for each in failures(seen.status)[:1]]
+    commands = (make(picture.namespace) for each in failed for make in (each.logs_command, each.rerun_command))
+    rows = [(Span(each),) for each in dict.fromkeys(commands) if each]
+    return Section((Column("LOGS AND RERUN", flexible=True),), rows, len(rows))
 
 
 def _holders(picture: Picture, now: float) -> Section:

@@ -54,7 +54,7 @@ class Histories:
         self._is_away = is_away
         self._changes: Counter[tuple[str, str]] = Counter()
         self._known: dict[ObjectRef, _Known] = {}
-        self._keys: dict[ObjectRef, tuple[list[ObjectRef], int]] = {}
+        self._keys: dict[ObjectRef, tuple[list[Status], int]] = {}
 
     def changed(self, kind: str, name: str) -> None:
         """Note that an object may have new events."""
@@ -75,6 +75,10 @@ class Histories:
                 refs += self._used(status)
         chosen = list(dict.fromkeys(refs))[:OBJECTS_READ]
         return self.of(chosen, min(HISTORY, EVENTS_READ // max(1, len(chosen))))
+
+    def keys(self, statuses: Iterable[Status]) -> list[Status]:
+        """Return the keys of these objects that `recent` has found."""
+        return [key for each in statuses if each.spec.keyed for key in self._keys.get(each.ref, ([], 0))[0]]
 
     def _is_old(self, ref: ObjectRef, limit: int) -> bool:
         known = self._known.get(ref)
@@ -106,9 +110,9 @@ class Histories:
                 found = self._client.driver.run(
                     read_keys(ObjectKeys(ref.namespace, Kind(ref.kind), ref.name), 0, KEYS_READ)
                 )
-                keys = [each.ref for each in found.statuses]
+                keys = list(found.statuses)
             self._keys[ref] = keys, changes
-        yield from keys
+        yield from (each.ref for each in keys)
 
 
 def _was_used(status: Status) -> bool:
@@ -116,7 +120,7 @@ def _was_used(status: Status) -> bool:
         case PermitStatus():
             return bool(status.counters.get("grants") or status.waiting or isinstance(status, OnceStatus))
         case BarrierStatus():
-            return bool(status.arrived or status.waiting or status.last_opened_cycle)
+            return bool(status.arrived or status.waiting or status.last_opened_cycle or status.failures)
         case WaitGroupStatus():
             return bool(status.added or status.waiting)
     return True

@@ -10,7 +10,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from koncli.ui import assets, links
 from koncli.ui.namespaces import Namespaces
-from koncli.ui.views import holder, objects, overview, pipeline
+from koncli.ui.views import grid, holder, objects, overview, pipeline
 from konductor_core.errors import KonductorError, NotFound, Unavailable, one_line
 from konductor_core.values.durations import date_time
 from konductor_core.values.identity import Kind, ObjectRef, check_key, check_name, check_namespace
@@ -115,6 +115,7 @@ class Pages:
             case ["pipeline"]:
                 state = feed.state_with_past()
                 content = pipeline.view(state, query, self._source.planned(namespace), self._source.phases(namespace))
+                content["grid"] = grid.grid([*feed.histories.keys(state.scene.statuses), *state.scene.statuses])
                 return self._fill("pipeline.html", f"Pipeline · {namespace}", state, content)
             case ["holder"]:
                 state, name = feed.state_with_past(), query.get("name", "")

@@ -18,7 +18,7 @@ from konductor_core.values.identity import Kind, ObjectRef, split_key
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-__all__ = ["steps_of", "unseen"]
+__all__ = ["PROGRAM", "steps_of", "unseen"]
 
 PROGRAM: Final = "koncli"
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "busybox"})
@@ -183,7 +183,14 @@ def _verb(ref: ObjectRef, verb: str, more: Sequence[str], words: _Words, *, sure
         yield Step("define", {ref: 0}, name, sure)
     elif verb in {"arrive", "done"}:
         own = next(iter(more), None) or words.get("--arrival-id", "--holder", "--member") or ""
-        yield Step("arrive", {ref: 1}, name, sure, arrival="*" if "$" in own or "`" in own else own)
+        yield Step(
+            "arrive",
+            {ref: 1},
+            name,
+            sure,
+            arrival="*" if "$" in own or "`" in own else own,
+            run=words.get("--run") or "",
+        )
         if words.get("--wait") is not None:
             yield Step("wait", {ref: 0}, name, sure, words.timeout_ms(None))
     elif verb == "wait":

@@ -14,6 +14,7 @@ from konductor_core.check.steps import Step, annotated
 from konductor_core.errors import InvalidInput
 from konductor_core.models.documents import load_yaml
 from konductor_core.models.manifests import Manifest
+from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import Variables
 from konductor_core.values.durations import SECOND
@@ -188,6 +189,8 @@ class Pipeline:
         metadata = _mapping(template, "metadata")
         labels, annotations = _mapping(metadata, "labels"), _mapping(metadata, "annotations")
         names = {"batch.kubernetes.io/job-name": ref.name, "job-name": ref.name}
+        if "$(" in str(annotations.get(Annotation.ARRIVAL_ID)):  # it may differ from pod to pod
+            annotations = {**annotations, Annotation.ARRIVAL_ID: "*"}
         try:
             return Coordination.from_annotations(Variables({**names, **labels}, annotations, _ANY_TIME).replaced())
         except InvalidInput:  # refused, or a value that only pods have

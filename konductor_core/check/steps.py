@@ -70,6 +70,7 @@ def annotated(wanted: Coordination, namespace: str) -> Steps:
             "arrive",
             {each.ref(namespace): 1},
             ARRIVES[each.kind],
+            arrival=wanted.arrival_id,
             on="" if wanted.arrive_on == "start" else wanted.arrive_on,
         )
         for each in wanted.arrives

@@ -21,10 +21,11 @@ __all__ = ["RULES", "configuration", "connect"]
 RULES: Final = (
     rules("list watch", *SPECS, "Namespace", "Pod", "Job", "Deployment", "Secret")
     | rules("get create patch delete", *SPECS)
-    | rules("patch", *SPECS, part="status")
+    | rules("patch", *SPECS, "Pod", part="status")
     | rules("get patch delete", "Pod")
     | rules("get", "Job", "Deployment")
     | rules("get create patch", "Secret", "NetworkPolicy")
+    | rules("list watch delete", "ConfigMap")
     | rules("create", "Event")
 )
 """Everything that the controller and its watches do."""

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
 from konductor_core.controller.access import connect
-from konductor_core.controller.arrivals import Arrivals
+from konductor_core.controller.arrivals.blocked import Blocked
+from konductor_core.controller.arrivals.counting import Arrivals
+from konductor_core.controller.arrivals.ledger import Ledger
 from konductor_core.controller.dependencies import ApiCheck, RedisCheck
 from konductor_core.controller.disabled_users import DisabledUsers
 from konductor_core.controller.events import EventWriter, Notices
-from konductor_core.controller.expected import ExpectedArrivals
-from konductor_core.controller.failed_arrivals import FailedArrivals
 from konductor_core.controller.faults import Faults, keep_running
 from konductor_core.controller.functions import FunctionLoader
 from konductor_core.controller.gates import GateController
@@ -28,6 +28,7 @@ from konductor_core.controller.limits import ObjectLimit
 from konductor_core.controller.long_waits import LongWaits
 from konductor_core.controller.monitoring import HttpServer, Metrics
 from konductor_core.controller.network import RedisPolicy
+from konductor_core.controller.pod_failures import PodFailures
 from konductor_core.controller.pod_watch import PodWatch
 from konductor_core.controller.quotas import Quotas
 from konductor_core.controller.reclaim import LostLeases, Reclaim
@@ -118,9 +119,9 @@ class Controller:
             watched=lambda kind: kind in self._resources.heard,
         )
         self.reclaim = Reclaim(view, api, store, self.faults)
-        self.arrivals = Arrivals(view, api, store, notices)
-        self.expected = ExpectedArrivals(view, store, self.arrivals.ids)
-        self.failed_arrivals = FailedArrivals(view, api, store, notices, self.metrics)
+        self.ledger = Ledger(view, api, store.system, lambda: bool(self.redis_check.outage))
+        self.arrivals = Arrivals(self.ledger, api, store, notices, Blocked(view, store, notices, self.metrics))
+        self.pod_failures = PodFailures(view, notices)
         self.scheduling_gates = SchedulingGates(view, api, store, notices, self.metrics.gated)
         self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
         self.lost_leases = LostLeases(view, api, notices)
@@ -157,7 +158,7 @@ class Controller:
             tasks.create_task(keep_running(self.functions.run, "loading functions"))  # an election needs them
             await retry(partial(kinds_in_use, self.api), "waiting for the Kubernetes API")
             tasks.create_task(keep_running(self.api_check.run, "the check of the Kubernetes API"))
-            for watch in (self._resources, self._pods, self._namespaces):
+            for watch in (self._resources, self._pods, self._namespaces, self.ledger):
                 tasks.create_task(watch.run())
             await self._list_everything()
             tasks.create_task(self.leader.run())
@@ -181,8 +182,8 @@ class Controller:
             async with asyncio.TaskGroup() as tasks:
                 for part in (
                     *(self.queue, self.restore, self.connection_secrets, self.redis_tls, self.quotas, self.gates),
-                    *(self.sweep, self.reclaim, self.arrivals, self.expected, self.scheduling_gates, self.lost_leases),
-                    *(self.long_waits, self.failed_arrivals),
+                    *(self.sweep, self.reclaim, self.arrivals, self.scheduling_gates, self.lost_leases),
+                    *(self.long_waits, self.pod_failures),
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))
                 tasks.create_task(keep_running(self._follow_redis, "following Redis"))
@@ -237,15 +238,16 @@ class Controller:
         self.queue.add(key)
 
     def _observe_status(self, key: ObjectRef, status: Status | None) -> None:
-        """Pass a snapshot to all parts that use them. Those of keys concern only leases and waits."""
+        """Pass a snapshot to all parts that use them. Those of keys concern only leases, waits and arrivals."""
         self.stalls.note(key, status)
+        self.arrivals.note(key, status)
         if key.key:
             self.reclaim.note(key, status)
             self.lost_leases.note(key, status)
             return
         for part in (
-            *(self.metrics, self.reclaim, self.lost_leases, self.arrivals, self.expected),
-            *(self.failed_arrivals, self.scheduling_gates, self.gates, self.object_limit),
+            *(self.metrics, self.reclaim, self.lost_leases),
+            *(self.scheduling_gates, self.gates, self.object_limit),
         ):
             part.note(key, status)
         if status is None:

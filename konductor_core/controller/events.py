@@ -40,6 +40,7 @@ WARNING: Final = "Warning"
 REASONS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "opened": ("Opened", NORMAL, "it is open: {permits} arrived"),
     "failed": ("Failed", WARNING, "it has failed: {detail}"),
+    "reopened": ("Reopened", NORMAL, "it was reopened {detail}"),
     "expired": ("Expired", WARNING, "the lease of {holder} expired without a renewal"),
     "lost": ("Lost", WARNING, "the lease of {holder} was lost, as its holder reported"),
     "force-released": ("ForceReleased", WARNING, "the lease of {holder} was released by force, {detail}"),

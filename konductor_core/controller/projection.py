@@ -40,6 +40,7 @@ _LISTS: Final = {
     "waiters": "waiting",
     "arrivals": "arrivalsTotal",
     "members": "membersTotal",
+    "finished": "finishedTotal",
     "listeners": "listening",
 }
 """Lists that may be cut, with the field that has their full length."""
@@ -122,7 +123,7 @@ def _document(status: Status, before: Mapping[str, Any], room: int) -> dict[str,
     if "holders" in document:
         # Redis has them in the order of their expiry, which every renewal changes.
         document["holders"].sort(key=lambda each: (each["since"], each["holder"]))
-    for name in _LISTS.keys() & document.keys():
+    for name in [name for name in (*_LISTS, "failures") if isinstance(document.get(name), list)]:
         document[name] = _cut(document[name], room)
     return document
 
@@ -181,8 +182,15 @@ def _conditions(status: Status) -> list[_Condition]:
             held = who or (f"Held by {status.holders_total} holders." if status.holders_total else "It is free.")
             return [_Condition("Available", holds=not status.holders_total, reason=status.phase, message=held)]
         case WaitGroupStatus():
+            failed = (
+                [_Condition("Failed", holds=True, reason="Aborted", message=status.reason)] if status.reason else []
+            )
             left = f"{status.counter} of {status.added} members are not done."
-            return [_Condition("Done", holds=status.phase == "Done", reason=status.phase, message=left)]
+            return [
+                _Condition("Done", holds=status.phase == "Done", reason=status.phase, message=left),
+                *failed,
+                *_participant_failed(status),
+            ]
         case _:
             return []
 
@@ -193,15 +201,24 @@ def _barrier_conditions(status: BarrierStatus) -> list[_Condition]:
     if status.last_opened_cycle:
         count = f"Cycle {status.last_opened_cycle} has opened."
     failed = status.phase == "Failed"
+    cause = "Timeout" if (status.reason or "").startswith("timeout with ") else "Aborted"
     return [
         _Condition("Open", holds=opened, reason="Complete" if opened else "Incomplete", message=count),
         _Condition(
             "Failed",
             holds=failed,
-            reason="Timeout" if failed else "InTime",
+            reason=cause if failed else "InTime",
             message=status.reason or "The deadline has not passed.",
         ),
+        *_participant_failed(status),
     ]
+
+
+def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_Condition]:
+    """Return a condition with the first failures and their remedies, as long as there are any."""
+    message = "; ".join(each.sentence(status.namespace) for each in status.failures[:3])[:4_000]
+    reason = "JobFailed" if any(each.job for each in status.failures) else "PodFailed"
+    return [_Condition("ParticipantFailed", holds=True, reason=reason, message=message)] if message else []
 
 
 def _gate_conditions(status: GateStatus) -> list[_Condition]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import logging
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.limits import StatusSizes
@@ -20,6 +21,7 @@ from konductor_core.controller.view import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.flows import upkeep
 from konductor_core.kube_client import Conflict, Forbidden, Missing
+from konductor_core.models import BarrierStatus
 from konductor_core.pods.annotations import MIRROR_LABEL
 from konductor_core.values.identity import Kind
 
@@ -147,8 +149,9 @@ class Reconciler:
         self, resource: Resource, status: Status | None, problem: Problem | None = None
     ) -> float | None:
         """Patch the resource's status if it differs; return the seconds until the object is due again, or None."""
-        key, keys = resource.key, None
-        self._observe(key, status)
+        key = resource.key
+        keys = await self._read_keys(status) if status is not None and status.spec.keyed else None
+        self._observe(key, _with_phase_of(keys, status))
         if status is None:
             now_ms = await self._store.now_ms()
             wanted = project_absent(resource.status, resource.generation, problem or _UNKNOWN, now_ms)
@@ -158,8 +161,6 @@ class Reconciler:
             if problem is None and key in self.degraded:
                 problem = Problem(DEGRADED, self.degraded[key])
             problem = problem or self._problem(status)
-            if status.spec.keyed:
-                keys = await self._read_keys(status)
             room = self._sizes.room(key, resource.status)
             wanted = project(status, resource.status, resource.generation, problem, keys, room=room)
             wanted |= self._events.cursor(resource)
@@ -312,6 +313,14 @@ class Reconciler:
 
 
 _UNKNOWN: Final = Problem("Unknown", "The object is absent.")
+
+
+def _with_phase_of(keys: KeysStatus | None, status: Status | None) -> Status | None:
+    """Return a keyed barrier in the phase of its newest run, for its alert. Its own timeout means nothing."""
+    if keys is None or not isinstance(status, BarrierStatus):
+        return status
+    newest = max(keys.statuses, key=lambda each: (each.created_ms, each.key), default=None)
+    return replace(status, phase=newest.phase if isinstance(newest, BarrierStatus) else "Waiting")
 
 
 def _is_applied(status: Status, resource: Resource, spec: Spec) -> bool:

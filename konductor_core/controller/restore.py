@@ -228,35 +228,47 @@ def _permits(status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec) -> tuple
         status["epoch"],
         moment_ms(status["createdAt"]),
         leases,
-        done_ms=moment_ms(status["doneAt"]) if "doneAt" in status else 0,
+        done_ms=_moment(status, "doneAt"),
         executor=status.get("completedBy", ""),
         result=status.get("result", ""),
     )
     return state, losses if missing > 0 else ""
 
 
+def _named(status: Mapping[str, Any], field: str) -> tuple[tuple[str, int, str], ...]:
+    return tuple((each["id"], moment_ms(each["at"]), each.get("name", "")) for each in status.get(field) or [])
+
+
+def _moment(status: Mapping[str, Any], field: str) -> int:
+    return moment_ms(status[field]) if field in status else 0
+
+
 def _waitgroup(status: Mapping[str, Any]) -> tuple[RecoveredWaitGroup, str]:
-    members = tuple((each["id"], moment_ms(each["at"]), each.get("name", "")) for each in status.get("members") or [])
+    members, finished = _named(status, "members"), _named(status, "finished")
     state = RecoveredWaitGroup(
         epoch=status["epoch"],
         created_ms=moment_ms(status["createdAt"]),
         round=int(status["round"]),
         added=int(status["added"]),
         anonymous=int(status["anonymous"]),
-        done_ms=moment_ms(status["doneAt"]) if "doneAt" in status else 0,
+        done_ms=_moment(status, "doneAt"),
         members=members,
+        finished=finished,
+        failed_ms=_moment(status, "failedAt"),
+        reason=status.get("reason", ""),
+        reopened_ms=_moment(status, "reopenedAt"),
     )
     losses = []
     missing = int(status.get("membersTotal", 0)) - len(members)
     if missing > 0:
         losses.append(f"{missing} of its {missing + len(members)} members, which its status did not list, are lost")
-    if status.get("finishedTotal"):
+    if status.get("finishedTotal", 0) > len(finished):
         losses.append("the names of the finished members are lost")
     return state, " and ".join(losses)
 
 
 def _barrier(status: Mapping[str, Any]) -> tuple[RecoveredBarrier, str]:
-    arrivals = tuple((each["id"], moment_ms(each["at"]), each.get("name", "")) for each in status.get("arrivals") or [])
+    arrivals = _named(status, "arrivals")
     decided = status.get("failedAt") if status["phase"] == "Failed" else status.get("openedAt")
     state = RecoveredBarrier(
         epoch=status["epoch"],
@@ -266,6 +278,8 @@ def _barrier(status: Mapping[str, Any]) -> tuple[RecoveredBarrier, str]:
         decided_ms=moment_ms(decided) if decided else 0,
         reason=status.get("reason", ""),
         cycle=int(status.get("cycle", 1)),
+        reopened_ms=_moment(status, "reopenedAt"),
+        deadline_ms=_moment(status, "deadline"),
     )
     losses = []
     missing = int(status.get("arrivalsTotal", 0)) - len(arrivals)

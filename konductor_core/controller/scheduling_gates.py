@@ -1,13 +1,14 @@
 """Scheduling gates: a pod with `wait-mode: schedule` is scheduled when everything has opened and it has its permits.
 
-Until then it uses no resources. A pod that was never scheduled cannot fail, so a failed or late wait is reported in an
-Event, and the pod's owner decides. If the barrier opens later, the pod is scheduled.
+Until then it uses no resources. No kubelet can fail such a pod, so the controller does when a wait fails, unless the
+pod always restarts. After a timeout it fails only the pod of a CronJob, which would hold up all later runs.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
@@ -22,7 +23,8 @@ from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values.durations import SECOND, about
+from konductor_core.values.durations import SECOND, about, rfc3339
+from konductor_core.work.schedules import cron_job_of
 
 if TYPE_CHECKING:
     from prometheus_client import Histogram
@@ -109,7 +111,7 @@ class SchedulingGates:
                     self._queue.add(pod)
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
-        if after is None or SCHEDULING_GATE not in after.gates or after.deleting:
+        if after is None or SCHEDULING_GATE not in after.gates or after.deleting or after.ended:
             if self._waiting.pop(key, None):
                 self._queue.forget(key)
         elif key not in self._waiting or self._waiting[key].uid != after.uid:
@@ -143,7 +145,9 @@ class SchedulingGates:
             await self._store.run(upkeep.count_waiter(keys_of(target), key.name, pod.uid))
             return False
         if latch.phase == "Failed":
-            await self._report(key, pod, "WaitFailed", f"{target.id} has failed: {latch.reason}")
+            message = f"{target.id} has failed: {latch.reason}"
+            await self._report(key, pod, "WaitFailed", message)
+            await self._fail(key, pod, "WaitFailed", message)
         is_open = latch.is_open(pod.since_ms, pod.cycles.setdefault(target, latch.last_cycle))
         if not is_open:
             await self._store.run(upkeep.count_waiter(keys_of(target), key.name, pod.uid))
@@ -162,7 +166,27 @@ class SchedulingGates:
             target = await self._store.resolve(wait.ref(key.namespace), pod.wanted.run)
             message = f"has waited {about(wait.timeout_ms)} for {target.id}, which has not opened"
             await self._report(key, pod, "WaitTimedOut", message)
+            if await self._is_of_cron_job(key):
+                await self._fail(key, pod, "WaitTimedOut", message)
         return left
+
+    async def _is_of_cron_job(self, key: ObjectRef) -> bool:
+        found = self._view.pod(key)
+        job = await self._api.get(key._replace(kind="Job", name=found.job)) if found and found.job else None
+        return job is not None and bool(cron_job_of(job["metadata"]))
+
+    async def _fail(self, key: ObjectRef, pod: _WaitingPod, reason: str, message: str) -> None:
+        """Fail a pod that can fail, so that its Job counts that. Raises `Conflict` if it has changed meanwhile."""
+        found = self._view.pod(key)
+        if found is None or found.uid != pod.uid or found.ended or not found.can_fail:
+            return
+        why = {"reason": reason, "message": message[:1_000]}
+        now = rfc3339(await self._store.now_ms(key.namespace))
+        condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": now, **why}  # kubectl shows it
+        status = {"phase": "Failed", "conditions": [condition], **why}
+        with suppress(Missing):
+            body = await self._api.patch(key, {"status": status}, version=found.version, part="status")
+            self._view.pods.put(key, Pod.of(body))
 
     async def _remove_gate(self, key: ObjectRef, pod: _WaitingPod) -> None:
         """Remove Konductor's scheduling gate, unless the pod was replaced or has none."""

@@ -5,29 +5,25 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
-from functools import lru_cache
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeVar
 
+from konductor_core.check.commands import unseen
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
 from konductor_core.models import SPECS
-from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, COORDINATED_LABEL, JOB_INDEX, MIRROR_LABEL
-from konductor_core.pods.coordination import Coordination
-from konductor_core.values.identity import GROUP, Kind, ObjectRef, known_as
+from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, COORDINATED_LABEL, MIRROR_LABEL
+from konductor_core.values.identity import GROUP, Kind, ObjectRef
+from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, moment_ms
 
 if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact
     from konductor_core.models import Spec
+    from konductor_core.pods.coordination import Coordination
 
 __all__ = ["Namespace", "Pod", "Resource", "Table", "View", "Workload", "moment_ms"]
 
+SHORT_COMMAND: Final = 2_000
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
-
-
-def moment_ms(text: str) -> int:
-    """Return the RFC 3339 time of an API object in ms since 1970."""
-    return round(datetime.fromisoformat(text).timestamp() * 1000)
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +97,7 @@ class Resource:
 class Pod:
     """The parts of a pod that the controller uses, with Konductor's annotations only.
 
-    `index` is the pod's index in an Indexed Job, or empty. `gates` are its scheduling gates, and it is `scheduled` once
+    It is an `attempt` if it arrives somewhere. `gates` are its scheduling gates, and it is `scheduled` once
     it has a node. `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
     other. `labelled` is true if the webhook has changed the pod, and false if a release before the label has.
     """
@@ -116,12 +112,14 @@ class Pod:
     annotations: Mapping[str, str]
     job: str
     job_uid: str
-    index: str
     gates: tuple[str, ...]
     connected_ms: int = 0
     created_ms: int = 0
     scheduled: bool = False
     labelled: bool = True
+    can_fail: bool = False
+    attempt: Attempt | None = None
+    failed_wait: Exit = field(default_factory=Exit)
 
     @property
     def ended(self) -> bool:
@@ -131,11 +129,7 @@ class Pod:
     @property
     def coordination(self) -> Coordination:
         """The coordination that the pod's annotations ask for. Raises `InvalidInput`."""
-        return _coordination(tuple(self.annotations.items()))
-
-    def known_as(self, arrival: str) -> str:
-        """Return the name under which people know one of the pod's possible arrival IDs."""
-        return known_as(arrival, self.key.name, self.uid, self.job, self.index)
+        return coordination(tuple(self.annotations.items()))
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Pod:
@@ -155,19 +149,28 @@ class Pod:
             annotations={name: text for name, text in annotations.items() if name.startswith(f"{GROUP}/")},
             job=job.get("name", ""),
             job_uid=job.get("uid", ""),
-            index=annotations.get(JOB_INDEX, ""),
             gates=tuple(gate["name"] for gate in spec.get("schedulingGates") or []),
             connected_ms=created_ms if _is_connected(spec) else 0,
             created_ms=created_ms,
             scheduled=bool(spec.get("nodeName")),
             labelled=COORDINATED_LABEL in (metadata.get("labels") or {}),
+            can_fail=spec.get("restartPolicy", "Always") != "Always",
+            attempt=Attempt.of(body),
+            failed_wait=_failed_wait(body),
         )
 
 
-@lru_cache(maxsize=100)
-def _coordination(annotations: tuple[tuple[str, str], ...]) -> Coordination:
-    """Parse annotations. The pods of a Job have the same ones, and each change of a pod is looked at several times."""
-    return Coordination.from_annotations(dict(annotations))
+def _failed_wait(body: Mapping[str, Any]) -> Exit:
+    """Return the failure of an init container that is Konductor's or runs koncli alone, whose exit codes are known."""
+    found = exit_of(body)
+    for each in (body.get("spec") or {}).get("initContainers") or () if found.code else ():
+        words = [*(each.get("command") or ()), *(each.get("args") or ())]
+        line = " ".join(words)
+        if each["name"] == found.container and (
+            "konductor-sidecar" in words or ("koncli" in line and len(line) < SHORT_COMMAND and not unseen(words))
+        ):
+            return found
+    return Exit()
 
 
 def _is_connected(spec: Mapping[str, Any]) -> bool:

@@ -22,7 +22,7 @@ ARRIVALS: Final = frozenset({"arrived", "finished"})
 
 _SPECIFIES: Final = frozenset({"created", "updated", "replaced"})
 
-Doing: TypeAlias = Literal["waited", "held", "arrived", "started"]
+Doing: TypeAlias = Literal["waited", "held", "arrived", "started", "failed"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,8 @@ class Cause:
 class Activity:
     """One bar of a timeline. An `end_ms` of None lasts still; `outcome` is the type of the event that ended it.
 
-    An arrival takes no time. Of a semaphore with a window, a request has `started`, and counts until `end_ms`.
+    An arrival takes no time, and neither does the failure of a participant. Of a semaphore with a window, a request
+    has `started`, and counts until `end_ms`.
     """
 
     actor: str
@@ -178,6 +179,10 @@ class Replay:
         self._arriving_ms = self._arriving_ms or event.at_ms
         self._found("arrived", event.who, event.at_ms, event.at_ms, outcome=event.type)
 
+    def fail(self, event: Event) -> None:
+        """Note that a participant has failed."""
+        self._found("failed", event.who, event.at_ms, event.at_ms, outcome="failed")
+
     def listen(self, event: Event) -> None:
         """Note a wait that the next opening or failure ends."""
         self._listened.append(event)
@@ -243,6 +248,7 @@ ACTS: Final[Mapping[str, Callable[[Replay, Event], None]]] = {
     **dict.fromkeys(("failed", "completed"), Replay.end),
     **dict.fromkeys((*_SPECIFIES, "restored", "reset", "deleted"), Replay.change),
     **dict.fromkeys(ARRIVALS, Replay.arrive),
+    "participant-failed": Replay.fail,
     "waited": Replay.listen,
     **dict.fromkeys(("opened", "done"), Replay.open),
 }

@@ -62,6 +62,8 @@ def deed(graph: WaitGraph, each: Activity) -> str:
             return f"has held {name} for {taken}"
         case "held":
             return f"held {name} for {taken}" + (f", {_LOST[each.outcome]}" if each.outcome in _LOST else "")
+        case "failed":
+            return f"failed before it arrived at {name}"
         case "started":
             return f"was allowed to start by {name}"
     return f"{'was done' if each.outcome == 'finished' else 'arrived'} at {name}"

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
 from konductor_core.explain.chain import Chain, Link
 from konductor_core.explain.deadlock import Deadlock, find_deadlock
-from konductor_core.explain.graph import WaitGraph
+from konductor_core.explain.graph import WaitGraph, failures, has_failed
 from konductor_core.explain.remedies import Remedies, Remedy
-from konductor_core.explain.sentences import deadlocked, taking_part
+from konductor_core.explain.sentences import deadlocked, standing, taking_part
 from konductor_core.values.durations import rfc3339
-from konductor_core.values.identity import ObjectRef
+from konductor_core.values.identity import ObjectRef, workloads_of
 
 if TYPE_CHECKING:
     from konductor_core.flows.scenes import Scene
@@ -83,16 +84,17 @@ def ref_of(what: str, namespace: str) -> ObjectRef | None:
 def explainable(scene: Scene) -> list[str]:
     """Return all names that can be explained: objects, then pods and holders."""
     graph = WaitGraph(scene)
-    return [*(ref.id for ref in graph.refs()), *sorted(graph.names())]
+    jobs = {f"job/{each.job}" for status in scene.statuses for each in failures(status) if each.job}
+    return [*(ref.id for ref in graph.refs()), *sorted({*graph.names(), *jobs})]
 
 
 def explain(scene: Scene, what: str) -> Explanation:
     """Explain an object, a pod or a holder. Raises `NotFound` for an unknown name.
 
-    A pod may be named as kubectl prints it: `pod/load-1`.
+    A pod or a Job may be named as kubectl prints it: `pod/load-1`, `job/load`.
     """
     graph = WaitGraph(scene)
-    return explain_in(graph, what if what in graph.names() else what.removeprefix("pod/"))
+    return explain_in(graph, what if what in graph.names() else re.sub(r"(?i)^(pods?|jobs?(\.batch)?)/", "", what))
 
 
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:
@@ -103,6 +105,11 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
         subject = ref.id
         asked = graph.waiting_for(ref)
         chain.object(ref)
+        for each, status in graph.statuses.items():
+            if ref in {each, each.parent} and has_failed(status):
+                remedies.of_object(each)
+                if each != ref:
+                    chain.object(each)
     else:
         subject = what
         holders = sorted(graph.names().get(what, ()))
@@ -131,9 +138,14 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
 def _parts_only(graph: WaitGraph, what: str, chain: Chain, remedies: Remedies, ref: ObjectRef | None) -> None:
     """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
     parts = graph.parts_of(what)
-    if not parts:
+    failed = {each for pod, each in graph.turned_away.items() if what in {pod, *workloads_of(pod)}}
+    if not parts and not failed:
         raise _unknown(graph, what, ref)
-    chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
+    for each in sorted(failed):
+        chain.note(f"{what} has waited for {each.id}, and {standing(graph, each)}", what)
+        remedies.of_object(each)
+    if parts:
+        chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
     for part in parts:
         if not part.has_arrived:
             remedies.of_participant(part.ref, part.who)
@@ -150,6 +162,8 @@ def _unknown(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
             hint=hint,
         )
     text = f"no holder, waiter or arrival is called {quoted(what)} in namespace {graph.namespace}"
-    if not guess:
+    if not guess and (failed := [each.id for each, status in graph.statuses.items() if has_failed(status)]):
+        hint = f"it may have waited for what has failed: koncli explain {failed[0]} -n {graph.namespace}"
+    elif not guess:
         hint += "; a pod that has made no request yet is unknown here, kubectl describe pod shows its state"
     return NotFound(text, hint=hint)

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Final, cast
 
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.barrier import BarrierStatus
+from konductor_core.models.failures import Failure
 from konductor_core.models.once import OnceStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
-from konductor_core.values.identity import Kind, ObjectRef, workload_of
+from konductor_core.values.identity import Kind, ObjectRef, workload_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -29,6 +30,8 @@ __all__ = [
     "Wait",
     "WaitGraph",
     "aliases",
+    "failures",
+    "has_failed",
     "is_lock",
     "outstanding",
     "terms",
@@ -103,8 +106,10 @@ class Part:
 
     @property
     def names(self) -> set[str]:
-        """The ID, and the name that is shown."""
-        return {self.who.id, self.who.shown}
+        """The ID, the name that is shown, and that of its Job."""
+        who = self.who
+        job = who.shown.rpartition("-")[0] if who.id.rpartition("/")[2].isdecimal() else workload_of(who.shown)
+        return {who.id, who.shown, job, *((who.job, who.pod) if isinstance(who, Failure) else ())} - {""}
 
 
 class WaitGraph:
@@ -113,6 +118,7 @@ class WaitGraph:
     def __init__(self, scene: Scene) -> None:
         self.namespace = scene.namespace
         self.unread = scene.unread
+        self.turned_away = scene.turned_away
         self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in scene.statuses}
         self.now_ms = max([scene.awaited.now_ms, *(each.now_ms for each in scene.statuses)])
         self.held: dict[ObjectRef, list[Held]] = {}
@@ -206,17 +212,20 @@ class WaitGraph:
         found: dict[str, set[str]] = defaultdict(set)
         known: list[Wait | Held] = [*self.waits(), *self.leases()]
         for each in known:
-            own = {each.holder, each.root, each.actor, each.holder.rpartition("/")[0], workload_of(each.actor)}
+            jobs = (
+                workloads_of(each.actor)[:2] if workload_of(each.actor) != each.actor else []
+            )  # also without an index
+            own = {each.holder, each.root, each.actor, each.holder.rpartition("/")[0], *jobs}
             for name in own - {""}:
                 found[name].add(each.holder)
         return found
 
     def parts(self) -> Iterator[Part]:
-        """Yield the arrivals at barriers, and those for which barriers and wait groups still wait."""
+        """Yield the participants of barriers and wait groups: failed ones, awaited ones, and arrivals."""
         for ref, status in self.statuses.items():
+            yield from (Part(ref, each, has_arrived=False) for each in (*failures(status), *outstanding(status)))
             if isinstance(status, BarrierStatus):
                 yield from (Part(ref, each, has_arrived=True) for each in status.arrivals)
-            yield from (Part(ref, each, has_arrived=False) for each in outstanding(status))
 
     def parts_of(self, name: str) -> list[Part]:
         """Return the parts that a name has, one for each object. A pod has those that its Job has yet to do."""
@@ -255,6 +264,18 @@ def aliases(*names: str) -> set[str]:
     """Return the names under which an actor may be counted: its own, those of its pod, and that of the pod's Job."""
     pods = {name.partition("/")[0] for name in names}
     return {*names, *pods, *(pod.rpartition("-")[0] for pod in pods)} - {""}
+
+
+def failures(status: Status | None) -> Sequence[Failure]:
+    """Return the failed participants of a barrier or a wait group."""
+    return status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
+
+
+def has_failed(status: Status | None) -> bool:
+    """Tell if an object, or one of its participants, has failed. Of a keyed object only the keys can."""
+    if status is None or (status.spec.keyed and not status.key):
+        return False
+    return getattr(status, "phase", "") == "Failed" or bool(failures(status))
 
 
 def outstanding(status: Status | None) -> Sequence[Named]:

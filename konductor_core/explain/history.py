@@ -22,7 +22,10 @@ if TYPE_CHECKING:
     from konductor_core.models import Event
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["History", "history"]
+__all__ = ["BY_JOB", "History", "history"]
+
+BY_JOB: Final = frozenset({"arrived", "failed"})
+"""The activities that histories have under the name of a Job."""
 
 _REQUEST: Final = re.compile(r"(.+)/[0-9a-f]{10}")
 """A holder's name with the suffix that the library gives each request."""
@@ -33,7 +36,8 @@ class History:
     """All activities in the order of their start, and the times of resets.
 
     `arriving` are the times from the first arrival to the opening, of objects without a key. `actors` maps the names of
-    holders and arrivals to their pods. `now_ms` is the present.
+    holders and arrivals to their pods. `now_ms` is the present. `expected` has name and key of participants that
+    are still missing.
     """
 
     activities: tuple[Activity, ...]
@@ -41,6 +45,7 @@ class History:
     arriving: tuple[tuple[int, int], ...]
     actors: Mapping[str, str]
     now_ms: int
+    expected: tuple[tuple[str, str], ...] = ()
 
     def names(self) -> set[str]:
         """Return all names that have activities: pods, holders, arrivals, and the workloads of pods."""
@@ -68,6 +73,7 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
         arriving,
         {name: each.actor for name, each in found},
         graph.now_ms,
+        tuple((each.who.shown, each.ref.key) for each in graph.parts() if each.ref.key and not each.has_arrived),
     )
 
 
@@ -86,7 +92,7 @@ class _Actors:
         began: dict[str, int] = {}
         for replay in replays:
             for each in replay.found:
-                if each.kind != "arrived":
+                if each.kind not in BY_JOB:
                     actor = self._pod(each.actor)
                     began[actor] = min(each.start_ms, began.get(actor, each.start_ms))
         self._known = began.keys()
@@ -113,5 +119,5 @@ class _Actors:
         if cause and cause.actor:
             name = self._arrived(cause.actor, cause.at_ms) if cause.event in ARRIVALS else self._pod(cause.actor)
             cause = replace(cause, actor=name)
-        actor = self._arrived(each.actor, each.start_ms) if each.kind == "arrived" else self._pod(each.actor)
+        actor = self._arrived(each.actor, each.start_ms) if each.kind in BY_JOB else self._pod(each.actor)
         return replace(each, actor=actor, cause=cause)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.explain.deadlock import find_deadlocks
-from konductor_core.explain.graph import WaitGraph
+from konductor_core.explain.graph import WaitGraph, failures, has_failed
 from konductor_core.explain.sentences import counted, deadlocked, named, standing
 from konductor_core.models.base import Model, count, flag, moment, text
 from konductor_core.models.gate import GateStatus
@@ -28,6 +28,7 @@ class Stuck(Model):
     object: str = field(metadata=text("The object that is waited for; the first one of a deadlock."))
     deadlock: bool = field(default=False, metadata=flag("True for a deadlock."))
     certain: bool = field(default=False, metadata=flag("False for a deadlock that is only likely."))
+    failed: bool = field(default=False, metadata=flag("True if it, or a participant, has failed.", sparse=True))
     waiting: int = field(metadata=count("The number of waiters."))
     since_ms: int = field(metadata=moment("The start of the longest wait."))
     text: str = field(metadata=text("The reason in a sentence."))
@@ -76,6 +77,7 @@ def overview_of(graph: WaitGraph) -> Overview:
             )
         )
     others = [ref for ref in graph.awaited if not inside.issuperset(graph.waiting_for(ref))]
+    others += [ref for ref in graph.statuses.keys() - graph.awaited if has_failed(graph.statuses[ref])]
     rows = sorted((not _is_endless(graph, ref), _longest(graph, ref), ref) for ref in others)
     found += [_waits(graph, ref) for *_, ref in rows]
     pods = frozenset(wait.pod for wait in graph.waits())
@@ -83,7 +85,7 @@ def overview_of(graph: WaitGraph) -> Overview:
 
 
 def _longest(graph: WaitGraph, ref: ObjectRef) -> int:
-    return min(wait.since_ms for wait in graph.waiting_for(ref))
+    return min((wait.since_ms for wait in graph.waiting_for(ref)), default=graph.now_ms)
 
 
 def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
@@ -95,8 +97,8 @@ def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
             return not semaphore.spec.permits
         case GateStatus() as gate:
             return gate.phase != "Waiting" or not gate.total or gate.unattended
-        case _:
-            return False
+        case status:
+            return bool(failures(status))
 
 
 def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
@@ -106,4 +108,8 @@ def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
     reason = standing(graph, ref)
     if isinstance(status := graph.statuses.get(ref), PermitStatus) and status.holders_total:
         reason += f", by {named([each.holder for each in graph.held[ref]], status.holders_total)}"
-    return Stuck(object=ref.id, waiting=waiting, since_ms=since_ms, text=f"{ref.id}: {many}: {reason}")
+    for failure in failures(status)[:1]:
+        if failure.summary not in (getattr(status, "reason", "") or ""):  # else that has the commands
+            reason = reason.replace(failure.summary, failure.sentence(graph.namespace))
+    line = f"{ref.id}: {many}: {reason}" if waiting else f"{ref.id}: {reason}"
+    return Stuck(object=ref.id, failed=has_failed(status), waiting=waiting, since_ms=since_ms, text=line)

@@ -6,7 +6,7 @@ import shlex
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.graph import aliases, outstanding
+from konductor_core.explain.graph import aliases, failures, outstanding
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.deadlock import Deadlock, Step
     from konductor_core.explain.graph import Held, Wait, WaitGraph
     from konductor_core.models import Status
+    from konductor_core.models.failures import Failure
     from konductor_core.models.objects import Named
     from konductor_core.values.identity import ObjectRef
 
@@ -141,7 +142,15 @@ class Remedies:
     def of_object(self, ref: ObjectRef) -> None:
         """Add the ways to free or open an object."""
         status = self._graph.statuses.get(ref)
+        for failure in failures(status)[:2]:
+            self._repairing(failure)
+        self._by_state(ref, status)
+
+    def _by_state(self, ref: ObjectRef, status: Status | None) -> None:
         match status:
+            case BarrierStatus(phase="Failed") | WaitGroupStatus(phase="Failed"):
+                text = "once the cause is fixed, let it wait again with the work that is done"
+                self._add(text, ref.kind.lower(), "reopen", ref.target)
             case None:
                 options = _SPEC.get(ref.kind, "") + (" --keyed" if ref.key else "")
                 text = f"create {ref.parent.id}, or apply its manifest"
@@ -161,19 +170,29 @@ class Remedies:
                 self._gate(status)
 
     def of_participant(self, ref: ObjectRef, who: Named) -> None:
-        """Add the command that counts one for which a barrier or a wait group waits."""
+        """Add the command that counts one for which a barrier or a wait group waits, or those to repair it."""
+        if failure := next((each for each in failures(self._graph.statuses.get(ref)) if each.id == who.id), None):
+            self._repairing(failure)
+            return
         verb, act = ("arrive", "arrive for it") if ref.kind == Kind.BARRIER else ("done", "mark it done")
         text = f"check {who.shown}; {act}, if its part is done"
         self._add(text, ref.kind.lower(), verb, ref.target, *_operand(who.id))
 
+    def _repairing(self, failure: Failure) -> None:
+        namespace = self._graph.namespace
+        again = f"job/{failure.job} again, and what failed because of it" if failure.job else f"{failure.shown} again"
+        for text, command in (
+            (f"see why {failure.shown} has failed", failure.logs_command(namespace)),
+            (f"once the cause is fixed, run {again}", failure.rerun_command(namespace)),
+        ):
+            self.found.setdefault(command or text, Remedy(text, command))
+
     def _barrier(self, status: BarrierStatus) -> None:
         name = status.ref.target
-        if status.phase == "Failed":
-            self._add("once the cause is fixed, reset it and start the jobs again", "barrier", "reset", name)
-        elif status.phase == "Waiting":
+        if status.phase == "Waiting":
             for each in status.missing[:2]:
                 self.of_participant(status.ref, each)
-            if status.remaining > len(status.missing):
+            if status.remaining > len(status.missing) and not status.failures:
                 text = "check the jobs that should have arrived; arrive for one whose part is done"
                 self._add(text, "barrier", "arrive", name, "ID")
 

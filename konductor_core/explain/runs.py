@@ -12,11 +12,12 @@ from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.explain.history import BY_JOB
 from konductor_core.values.durations import MINUTE, date_time
-from konductor_core.values.identity import Kind, deployment_of
+from konductor_core.values.identity import Kind, deployment_of, workload_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from konductor_core.explain.activities import Activity
     from konductor_core.explain.history import History
@@ -51,7 +52,7 @@ def runs(past: History) -> list[Run]:
     A pod belongs to the run in which it arrived, else to that for which it waited. An activity of another run's pod
     belongs to this one, too, if it is about an object of this run.
     """
-    homes, keyed, rest = _Homes(past.activities), defaultdict[str, list["Activity"]](list), []
+    homes, keyed, rest = _Homes(past), defaultdict[str, list["Activity"]](list), []
     for each in past.activities:
         keys = {_key_of(each), homes.key_of(each)} - {""}
         for key in keys:
@@ -92,18 +93,25 @@ def _run(key: str, members: Sequence[Activity]) -> Run:
 
 
 class _Homes:
-    """The run to which an actor belongs at a time: that of its nearest arrival, else of its nearest wait."""
+    """The run to which an actor belongs at a time: that of its nearest arrival, else of its nearest wait.
 
-    def __init__(self, found: Iterable[Activity]) -> None:
+    A pod that has done neither, because it failed or still works, belongs to the run of its Job.
+    """
+
+    def __init__(self, past: History) -> None:
         waits, arrivals = defaultdict[str, list[tuple[int, str]]](list), defaultdict[str, list[tuple[int, str]]](list)
-        for each in found:
+        self._of_jobs = defaultdict[str, list[tuple[int, str]]](list)
+        for each in past.activities:
             if key := _key_of(each):
-                (arrivals if each.kind == "arrived" else waits)[each.actor].append((each.start_ms, key))
+                (arrivals if each.kind in BY_JOB else waits)[each.actor].append((each.start_ms, key))
+                self._of_jobs[workload_of(each.actor)].append((each.start_ms, key))
+        for name, key in past.expected:
+            self._of_jobs[workload_of(name)].append((past.now_ms, key))
         self._known = {**waits, **arrivals}
 
     def key_of(self, each: Activity) -> str:
         """Return the key of the run to which an activity belongs because of its actor, or nothing."""
-        known = self._known.get(each.actor)
+        known = self._known.get(each.actor) or self._of_jobs.get(workload_of(each.actor))
         if not known:
             return ""
         after = bisect_left(known, (each.start_ms, ""))

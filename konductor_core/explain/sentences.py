@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, cast
 
 from konductor_core.explain.graph import is_lock, terms
 from konductor_core.models.barrier import BarrierStatus
+from konductor_core.models.failures import Failure
 from konductor_core.models.once import OnceStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
@@ -132,6 +133,8 @@ def _until(graph: WaitGraph, held: Held) -> str:
 
 def taking_part(part: Part) -> str:
     """Describe the part that a pod has in a barrier or a wait group."""
+    if isinstance(part.who, Failure):
+        return f"it is missing at {part.ref.id}, because {part.who.summary}"
     if part.ref.kind == Kind.WAITGROUP:
         return f"it is a member of {part.ref.id}, not done yet"
     return f"it has arrived at {part.ref.id}" if part.has_arrived else f"it is missing at {part.ref.id}"
@@ -144,9 +147,9 @@ def standing(graph: WaitGraph, ref: ObjectRef) -> str:
         case None:
             return "it does not exist yet"
         case BarrierStatus():
-            return _barrier(status)
+            return _barrier(status) + _failed(status)
         case WaitGroupStatus():
-            return _waitgroup(status)
+            return _waitgroup(status) + _failed(status)
         case OnceStatus():
             return _once(status)
         case SemaphoreStatus():
@@ -158,6 +161,15 @@ def standing(graph: WaitGraph, ref: ObjectRef) -> str:
             return f"it is {_spaced(status.phase)}"
         case _:
             return _gate(cast("GateStatus", status))
+
+
+def _failed(status: BarrierStatus | WaitGroupStatus) -> str:
+    """Return the clauses that name failed participants, unless the reason of the object's own failure does."""
+    if not status.failures:
+        return ""
+    first, *others = status.failures
+    text = "" if first.summary in (status.reason or "") else f"; {first.summary}"
+    return text + (f"; also failed: {named([each.shown for each in others])}" if others else "")
 
 
 def _spaced(phase: str) -> str:
@@ -181,6 +193,8 @@ def _barrier(status: BarrierStatus) -> str:
 
 
 def _waitgroup(status: WaitGroupStatus) -> str:
+    if status.phase == "Failed":
+        return f"it has failed: {status.reason}"
     if status.phase == "Idle":
         return "it is idle: no member was added yet"
     if status.phase == "Done":

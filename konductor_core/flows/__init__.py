@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 
     from konductor_core.flows import (
         barriers,
+        failing,
         gates,
         latches,
         leases,
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "barriers",
+    "failing",
     "gates",
     "latches",
     "leases",

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
+from contextlib import suppress
+from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
-from konductor_core.errors import BarrierFailed, WaitTimeout
-from konductor_core.flows.latches import Wait, call_when_created, check_replicas, since
+from konductor_core.errors import BarrierFailed, KonductorError, WaitTimeout
+from konductor_core.flows.latches import Wait, call_when_created, check_replicas, reopening, since
 from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import new_request_id
+from konductor_core.values.participants import Participant
 
 if TYPE_CHECKING:
     from konductor_core.flows.latches import LatchState
     from konductor_core.storage.keys import ObjectKeys
-__all__ = ["Arrived", "Opened", "arrive", "arrive_and_wait", "wait"]
+__all__ = ["Arrived", "Opened", "arrive", "arrive_and_wait", "wait", "withdraw"]
 
 ARRIVE: Final = FUNCTIONS["barrier_arrive"]
+WITHDRAW: Final = FUNCTIONS["barrier_withdraw"]
 
 
 class Arrived(NamedTuple):
@@ -81,18 +85,27 @@ class _Wait(Wait[Opened]):
 
 
 def arrive(
-    keys: ObjectKeys, arrival: str, exist_ms: int, *, name: str = "", request: str = "", replicas: int = 0
+    keys: ObjectKeys,
+    arrival: str | Participant,
+    exist_ms: int,
+    *,
+    name: str = "",
+    request: str = "",
+    replicas: int = 0,
+    pod: str = "",
+    ended: Literal["", "keep", "rename"] = "",
 ) -> Flow[Arrived]:
     """Count one arrival, which people know by its `name`; waits up to `exist_ms` for a barrier that does not exist yet.
 
+    With the uid of a `pod`, `withdraw` takes it back. For a pod that has `ended`, a failed barrier keeps it.
     Calls with the same `request` count once and get the same answer. Raises `NotFound` after that time,
     `BarrierFailed`, `Unavailable` (also if fewer than `replicas` acknowledged it).
     """
-    call = Call(ARRIVE, keys.meta, (request or new_request_id(), arrival, name), replicas)
+    call = Call(ARRIVE, keys.meta, (request or new_request_id(), *Participant.of(arrival, name), pod, ended), replicas)
     answer = yield from call_when_created(keys, call, exist_ms)
     code, _, epoch, cycle, arrived, expected, _, phase, reason = answer.reply
     if code == Code.FAILED:
-        raise BarrierFailed(f"{keys.id} has failed: {reason}", hint=f"koncli barrier reset {keys.target}")
+        raise BarrierFailed(f"{keys.id} has failed: {reason}", hint=reopening(keys))
     check_replicas(answer, replicas, f"the arrival at {keys.id}", "arrive again under the same id")
     return Arrived(
         counted=code == Code.ARRIVED,
@@ -107,22 +120,37 @@ def arrive(
 
 def arrive_and_wait(
     keys: ObjectKeys,
-    arrival: str,
+    arrival: str | Participant,
     timeout_ms: int | None,
     exist_ms: int,
     *,
     name: str = "",
     replicas: int = 0,
     who: str = "",
+    leaves: bool = False,
 ) -> Flow[Opened]:
-    """Arrive, then wait for the cycle in which that counts. Also raises `Replaced` if the epoch ends meanwhile."""
-    arrived = yield from arrive(keys, arrival, exist_ms, name=name, replicas=replicas)
+    """Arrive, then wait for the cycle in which that counts. Also raises `Replaced` if the epoch ends meanwhile.
+
+    With `leaves`, a wait that ends otherwise takes its arrival back: a retry would come under another ID.
+    """
+    participant, arrived = Participant.of(arrival, name), None
     try:
-        return (yield from _Wait(keys, arrival, arrived.cycle, arrived.epoch, who=who).run(timeout_ms))
-    except WaitTimeout as error:
-        if not arrived.counted:
-            error.hint = f"{arrival} had arrived before, and an id counts once: name another one for each caller"
+        arrived = yield from arrive(keys, participant, exist_ms, replicas=replicas)
+        return (yield from _Wait(keys, participant.id, arrived.cycle, arrived.epoch, who=who).run(timeout_ms))
+    except GeneratorExit:
         raise
+    except BaseException as error:
+        if leaves and (arrived is None or arrived.counted):
+            with suppress(KonductorError):
+                yield Call(WITHDRAW, keys.meta, (*participant, ""), seconds=CLEANUP_TIMEOUT)
+        elif isinstance(error, WaitTimeout) and arrived and not arrived.counted:
+            error.hint = f"{participant.id} had arrived before, and an id counts once: name another one for each caller"
+        raise
+
+
+def withdraw(keys: ObjectKeys, participant: Participant, pod: str) -> Flow[None]:
+    """Take back the arrival of a gang's worker, if the pod with this uid has made it."""
+    yield Call(WITHDRAW, keys.meta, (*participant, pod))
 
 
 def wait(

@@ -18,11 +18,11 @@ from konductor_core.flows.waiting import CLEANUP_TIMEOUT, WaitDeadline
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import HEARTBEAT, MINUTE, about
-from konductor_core.values.identity import new_request_id
+from konductor_core.values.identity import Kind, new_request_id
 
 if TYPE_CHECKING:
     from konductor_core.storage.keys import ObjectKeys
-__all__ = ["NO_POD", "LatchState", "Wait", "call_when_created", "check_replicas", "since", "waiter_name"]
+__all__ = ["NO_POD", "LatchState", "Wait", "call_when_created", "check_replicas", "reopening", "since", "waiter_name"]
 
 LEAVE: Final = FUNCTIONS["latch_leave"]
 
@@ -251,7 +251,13 @@ class Wait(ABC, Generic[Result]):
             raise Replaced(f"{self.keys.id} was reset or created again while this arrival waited")
 
     def _failed(self, state: LatchState) -> Failed:
-        return self.failure(f"{self.keys.id} has failed: {state.note}")
+        hint = reopening(self.keys) if self.keys.kind in {Kind.BARRIER, Kind.WAITGROUP} else None
+        return self.failure(f"{self.keys.id} has failed: {state.note}", hint=hint)
+
+
+def reopening(keys: ObjectKeys) -> str:
+    """Return the command that lets a failed barrier or wait group wait again."""
+    return f"koncli {keys.kind.key} reopen {keys.target}"
 
 
 def call_when_created(keys: ObjectKeys, call: Call, exist_ms: int) -> Flow[Answer]:

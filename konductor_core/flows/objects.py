@@ -85,17 +85,18 @@ def finish(call: Call) -> Flow[Answer]:
 def arguments(spec: Spec) -> tuple[str | int, ...]:
     """Return a spec as arguments of the functions. That of the TTL of keys is 0 for an object that is not keyed."""
     key_ttl_ms = spec.key_ttl_ms or 0
+    on_failure = "Fail" if getattr(spec, "on_failure", "") == "Fail" else ""
     match spec:
         case models.SemaphoreSpec() | models.LockSpec():
             window_ms = spec.window_ms if isinstance(spec, models.SemaphoreSpec) else None
             return (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms or 0)
         case models.BarrierSpec():
-            return (spec.expected, spec.quorum or 0, spec.timeout_ms or 0, int(spec.cyclic), key_ttl_ms)
+            return (spec.expected, spec.quorum or 0, spec.timeout_ms or 0, int(spec.cyclic), key_ttl_ms, on_failure)
         case models.GateSpec():
             conditions = compact([each.to_dict() for each in spec.conditions])
             return (conditions, len(spec.conditions), spec.timeout_ms or 0, key_ttl_ms)
         case _:
-            return (key_ttl_ms,)
+            return (key_ttl_ms, on_failure)
 
 
 def compact(value: object) -> str:

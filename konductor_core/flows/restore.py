@@ -72,6 +72,8 @@ class RecoveredBarrier:
     decided_ms: int = 0
     reason: str = ""
     cycle: int = 1
+    reopened_ms: int = 0
+    deadline_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +87,10 @@ class RecoveredWaitGroup:
     anonymous: int
     done_ms: int = 0
     members: tuple[tuple[str, int, str], ...] = ()
+    finished: tuple[tuple[str, int, str], ...] = ()
+    failed_ms: int = 0
+    reason: str = ""
+    reopened_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,8 +128,7 @@ def restore(
     if isinstance(state, RecoveredPermits):
         answer = yield from finish(Call(PERMITS, keys.meta, (*head, *_leases(state))))
     elif isinstance(state, RecoveredWaitGroup):
-        tail = (state.round, state.added, state.anonymous, state.done_ms, *_flat(state.members))
-        answer = yield Call(WAITGROUP, keys.meta, (*head, *tail))
+        answer = yield Call(WAITGROUP, keys.meta, (*head, *_waitgroup(state)))
     elif isinstance(state, RecoveredGate):
         answer = yield Call(GATE, keys.meta, (*head, *_gate(state)))
     else:
@@ -139,8 +144,20 @@ def _leases(state: RecoveredPermits) -> list[str | int]:
 
 
 def _latch(state: RecoveredBarrier) -> list[str | int]:
-    row: list[str | int] = [state.phase, state.decided_ms, state.reason, state.cycle]
+    row: list[str | int] = [
+        state.phase,
+        state.decided_ms,
+        state.reason,
+        state.cycle,
+        state.reopened_ms,
+        state.deadline_ms,
+    ]
     return row + _flat(state.arrivals)
+
+
+def _waitgroup(state: RecoveredWaitGroup) -> list[str | int]:
+    row: list[str | int] = [state.round, state.added, state.anonymous, state.done_ms, state.failed_ms, state.reason]
+    return [*row, state.reopened_ms, len(state.members), *_flat(state.members + state.finished)]
 
 
 def _gate(state: RecoveredGate) -> tuple[str | int, ...]:

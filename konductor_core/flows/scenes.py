@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput, NotFound
-from konductor_core.flows.objects import list_objects
+from konductor_core.flows.objects import events, list_objects
 from konductor_core.flows.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
 from konductor_core.flows.steps import Call, Flow
 from konductor_core.storage import keys as layout
@@ -29,6 +29,9 @@ WAITERS_READ: Final = 1_000
 KEYS_READ: Final = 200
 """The limit of keys in use that are read of each object, the busiest first."""
 
+LATEST_READ: Final = 100
+"""The limit of keys that were used last and are searched for failures, for which nothing need wait."""
+
 ITEMS_READ: Final = 500
 """The limit of holders, arrivals or members that are read of each key."""
 
@@ -44,12 +47,16 @@ class Awaited:
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """The objects of a namespace. Each snapshot is consistent, but they were read one after the other."""
+    """The objects of a namespace. Each snapshot is consistent, but they were read one after the other.
+
+    `turned_away` has the failed objects by the pods whose waits have ended there.
+    """
 
     namespace: str
     statuses: tuple[Status, ...]
     awaited: Awaited = Awaited()
     unread: int = 0
+    turned_away: dict[str, ObjectRef] = field(default_factory=dict)
 
 
 def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
@@ -68,7 +75,11 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
             statuses += read
             unread += more
     awaited = yield from read_awaited(namespace)
-    return Scene(namespace, tuple(statuses), awaited, unread)
+    turned_away: dict[str, ObjectRef] = {}
+    for each in [each for each in statuses if getattr(each, "phase", "") == "Failed"][:LATEST_READ]:
+        history = yield from events(ObjectKeys(namespace, each.kind, each.name, each.key), ITEMS_READ, None)
+        turned_away |= {event.who: each.ref for event in history if event.type == "waited"}
+    return Scene(namespace, tuple(statuses), awaited, unread, turned_away)
 
 
 def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int]]:
@@ -85,15 +96,19 @@ def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int
 
 
 def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
-    """Read the keys of an object that are in use, and the `named` one. Return them, and how many were not read."""
+    """Read the keys of an object that are in use or have failed, and the `named` one. Count those not read."""
     kind = Kind(ref.kind)
     used = yield from read_keys(
         ObjectKeys(ref.namespace, kind, ref.name), KEYS_READ, items=ITEMS_READ, waiters=WAITERS_READ
     )
     found = list(used.statuses)
-    if named and all(status.key != named for status in found):
+    more = {named}
+    if kind.opens and kind is not Kind.ONCE and used.total > len(found):
+        latest = yield from read_keys(ObjectKeys(ref.namespace, kind, ref.name), 0, LATEST_READ, items=0)
+        more |= {s.key for s in latest.statuses if getattr(s, "failures", ()) or getattr(s, "phase", "") == "Failed"}
+    for key in sorted(more - {"", *(status.key for status in found)}):
         with suppress(NotFound):
-            keys = ObjectKeys(ref.namespace, kind, ref.name, named)
+            keys = ObjectKeys(ref.namespace, kind, ref.name, key)
             found.append((yield from READERS[kind](keys, waiters=WAITERS_READ)))
     return found, max(0, used.busy - KEYS_READ)
 

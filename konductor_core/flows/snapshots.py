@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from konductor_core.flows.latches import NO_POD
@@ -18,6 +18,7 @@ from konductor_core.models import (
     BarrierStatus,
     Check,
     Condition,
+    Failure,
     GateSpec,
     GateStatus,
     Holder,
@@ -38,7 +39,7 @@ from konductor_core.values.identity import Kind, split_place, unescaped
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from konductor_core.models import LockSpec, PermitStatus, Spec, Status
+    from konductor_core.models import LockSpec, OnFailure, PermitStatus, Spec, Status
 
 __all__ = [
     "HOLDERS_SHOWN",
@@ -250,10 +251,30 @@ def waiter_of(position: int, row: list[Any], *, is_rw: bool) -> Waiter:
 # ---------------------------------------------------------------------- latches
 
 
-def _missing(reader: Reader, *, is_awaited: bool) -> tuple[Missing, ...]:
-    """Read the pods that are known to come. None is missing any more once the object is open or has failed."""
-    found = [Missing(*row) for row in reader.rows(2)]
-    return tuple(sorted(found, key=lambda each: each.name)) if is_awaited else ()
+def _coming(reader: Reader, phase: str) -> dict[str, Any]:
+    """Read the participants that are known to come. They are missing while it waits; failures stay until it opens."""
+    rows = reader.rows(3)
+    return {
+        "missing": tuple(Missing(*row[:2]) for row in sorted(rows, key=lambda row: row[1]) if phase == "Waiting"),
+        "failures": tuple(_failure(json.loads(row[2])) for row in rows if row[2] and phase not in {"Open", "Done"}),
+    }
+
+
+def _failure(stored: dict[str, Any]) -> Failure:
+    """Return a stored failure with values of the right types: users may write anything in their namespace."""
+    texts = {each.name: str(stored[each.name]) for each in fields(Failure) if each.type == "str"}
+    return Failure(at_ms=int(stored["at_ms"]), lost=int(stored["lost"]), **texts)
+
+
+def _failing(meta: dict[str, str]) -> dict[str, Any]:
+    """Return the fields of a status on its failure and reopening. A reset by an earlier release leaves them behind."""
+    reopened = int(meta.get("reopened") or 0)
+    failed = {"failed_ms": int(meta["failed"]), "reason": meta["reason"]} if meta["phase"] == "Failed" else {}
+    return {**failed, "reopened_ms": reopened if reopened >= int(meta["created"]) else None}
+
+
+def _on_failure(meta: dict[str, str]) -> OnFailure:
+    return "Fail" if meta.get("onfailure") == "Fail" else "Wait"
 
 
 @reads
@@ -275,6 +296,7 @@ def _barrier(keys: ObjectKeys, reply: list[Any]) -> BarrierStatus:
             quorum=number["quorum"] or None,
             timeout_ms=number["timeout"] or None,
             cyclic=cyclic,
+            on_failure=_on_failure(meta),
             **_keying(meta),
         ),
         phase=cast("Any", meta["phase"]),
@@ -285,11 +307,10 @@ def _barrier(keys: ObjectKeys, reply: list[Any]) -> BarrierStatus:
         last_opened_cycle=number.get("lastcycle", 0) if cyclic else None,
         deadline_ms=number.get("deadline"),
         opened_ms=number.get("opened"),
-        failed_ms=number.get("failed"),
-        reason=meta.get("reason"),
         arrivals=tuple(Arrival(row[0], int(float(row[1])), row[2]) for row in reader.rows(3)),
         waiters=listeners_of(reader.rows(2)),
-        missing=_missing(reader, is_awaited=meta["phase"] == "Waiting"),
+        **_coming(reader, meta["phase"]),
+        **_failing(meta),
         counters=_counters_of(meta, {"repeats": "repeats"}),
         **shared,
     )
@@ -307,7 +328,7 @@ def read_waitgroup(
 def _waitgroup(keys: ObjectKeys, reply: list[Any]) -> WaitGroupStatus:
     reader, head, shared, meta = _head(reply, keys, 7)
     return WaitGroupStatus(
-        spec=WaitGroupSpec(**_keying(meta)),
+        spec=WaitGroupSpec(on_failure=_on_failure(meta), **_keying(meta)),
         phase=cast("Any", meta["phase"]),
         counter=int(head[3]),
         waiting=int(head[4]),
@@ -319,7 +340,9 @@ def _waitgroup(keys: ObjectKeys, reply: list[Any]) -> WaitGroupStatus:
         done_ms=int(meta["done"]) if meta.get("done") else None,
         members=tuple(Member(row[0], int(float(row[1])), row[2]) for row in reader.rows(3)),
         waiters=listeners_of(reader.rows(2)),
-        missing=_missing(reader, is_awaited=meta["phase"] == "Waiting"),
+        **_coming(reader, meta["phase"]),
+        finished=tuple(Member(row[0], int(float(row[1])), row[2]) for row in reader.rows(3)),
+        **_failing(meta),
         counters=_counters_of(meta, {"repeats": "repeats"}),
         **shared,
     )

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.flows import barriers, waitgroups
 from konductor_core.flows.latches import waiter_name
+from konductor_core.flows.objects import compact
 from konductor_core.flows.steps import Call, Command, Flow
 from konductor_core.flows.unreadable import reads
 from konductor_core.storage import keys as layout
@@ -13,16 +15,20 @@ from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
+from konductor_core.values.participants import Participant
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
     from konductor_core.flows.barriers import Arrived
     from konductor_core.flows.waitgroups import Counted
+    from konductor_core.models.failures import Failure
     from konductor_core.storage.keys import ObjectKeys
 
 __all__ = [
+    "EXPECTED",
     "Epoch",
+    "Expected",
     "Latch",
     "abandon",
     "are_marked",
@@ -43,6 +49,7 @@ __all__ = [
     "note_user",
     "now_ms",
     "reclaim",
+    "report",
     "users",
     "waiter_uid",
     "write",
@@ -52,6 +59,8 @@ CLEAN: Final = FUNCTIONS["dirty_clean"]
 RECLAIM: Final = FUNCTIONS["permit_reclaim"]
 CANCEL: Final = FUNCTIONS["permit_cancel"]
 EXPECT: Final = FUNCTIONS["latch_expect"]
+EXPECTED: Final = 1_000
+"""The number of participants that are noted at one object."""
 CLEANED_AT_ONCE: Final = 1_000
 CHANGED: Final = 10_000
 """The limit for changed objects of a namespace. `lua/lib/journal.lua` has the same."""
@@ -200,9 +209,9 @@ def latch(keys: ObjectKeys) -> Flow[Latch | None]:
         epoch, done = yield Command(("HMGET", keys.meta, "epoch", "done"))
         return Latch("Open" if done else "Waiting", 0, int(done or 0), "", cyclic=False) if epoch else None
     if keys.kind is Kind.WAITGROUP:
-        phase, cycle, done = yield Command(("HMGET", keys.meta, "phase", "lastcycle", "done"))
-        is_done = "Open" if phase == "Done" else "Waiting"
-        return Latch(is_done, int(cycle or 0), int(done or 0), "", cyclic=True) if phase else None
+        phase, cycle, done, reason = yield Command(("HMGET", keys.meta, "phase", "lastcycle", "done", "reason"))
+        shown = {"Done": "Open", "Idle": "Waiting"}.get(phase, phase)
+        return Latch(shown, int(cycle or 0), int(done or 0), reason or "", cyclic=True) if phase else None
     row = yield Command(("HMGET", keys.meta, "phase", "lastcycle", "opened", "reason", "cyclic"))
     phase, cycle, opened, reason, cyclic = row
     return Latch(phase, int(cycle or 0), int(opened or 0), reason or "", cyclic == "1") if phase else None
@@ -219,17 +228,41 @@ def count_waiter(keys: ObjectKeys, pod: str, uid: str) -> Flow[None]:
 
 
 def has_arrived(keys: ObjectKeys, arrival: str) -> Flow[bool]:
-    """Return whether an ID has arrived at a barrier, in any stored cycle, or is done in a wait group."""
-    for each in (keys.finished,) if keys.kind is Kind.WAITGROUP else (keys.arrivals, keys.cycles):
-        if (yield Command(("ZSCORE", each, arrival))) is not None:
-            return True
-    return False
+    """Return whether an arrival of the current cycle, or a member that is done, is stored under this ID."""
+    counted = keys.finished if keys.kind is Kind.WAITGROUP else keys.arrivals
+    return (yield Command(("ZSCORE", counted, arrival))) is not None
+
+
+class Expected(NamedTuple):
+    """A participant that is at work, or has a `failure` and `owes` arrivals. Unless it `is_listed`, it is removed."""
+
+    id: str
+    name: str = ""
+    failure: Failure | None = None
+    owes: int = 0
+    is_listed: bool = True
+
+
+def report(keys: ObjectKeys, expected: Iterable[Expected], unlisted: int = 0, epoch: str = "") -> Flow[int | None]:
+    """Note who is at work and who has failed; `unlisted` more are at work. A failure creates a missing key.
+
+    Return the arrivals without which the object cannot open, or None if it does not exist or has another `epoch`.
+    """
+    rows = sorted(expected, key=lambda each: (each.failure is None, not each.is_listed))
+    args: list[str | int] = [epoch, unlisted + sum(each.is_listed and not each.failure for each in rows[EXPECTED:])]
+    for each in rows[:EXPECTED]:
+        state = "" if each.is_listed else "-"
+        if failure := each.failure:
+            sentence = " ".join(failure.sentence(keys.namespace).split())
+            state = f"{max(0, failure.at_ms)} {each.owes} {sentence}\n{compact(asdict(failure))}"
+        args += (each.id, each.name, state)
+    answer = yield Call(EXPECT, keys.meta, tuple(args))
+    return int(answer.reply[2]) if answer.reply[0] == Code.UPDATED else None
 
 
 def expect(keys: ObjectKeys, pods: Mapping[str, str]) -> Flow[bool]:
     """Note the pods that are known to arrive, as ID and name. Return False if the object does not exist."""
-    answer = yield Call(EXPECT, keys.meta, tuple(part for pod in pods.items() for part in pod))
-    return bool(answer.reply[0] == Code.UPDATED)
+    return (yield from report(keys, [Expected(*each) for each in pods.items()])) is not None
 
 
 def reclaim(keys: ObjectKeys, holder: str, token: int, uid: str) -> Flow[bool]:
@@ -249,17 +282,31 @@ def abandon(keys: ObjectKeys, holder: str, request: str) -> Flow[None]:
 
 
 @reads
-def arrive_once(keys: ObjectKeys, arrival: str, request: str, name: str = "") -> Flow[Arrived | Counted]:
-    """Count an arrival, or a member that is done, once in an epoch, even if a cyclic barrier has opened since.
+def arrive_once(
+    keys: ObjectKeys,
+    arrival: str | Participant,
+    request: str,
+    name: str = "",
+    *,
+    exist_ms: int = 0,
+    renames: bool = False,
+) -> Flow[Arrived | Counted]:
+    """Count an attempt at a barrier or in a wait group once in an epoch, even if a cyclic barrier has opened since.
 
-    Calls for the same event have the same `request`. Raises `NotFound`, `BarrierFailed`, `BelowZero`,
-    `Unavailable`.
+    Calls for the same event have the same `request`. A failed object keeps the arrival for its reopening. Raises
+    `NotFound`, `BelowZero`, `Unavailable`.
+
+    With `renames`, an arrival that a barrier has under its uid gets the ID of its work, which older clients compare.
     """
     if keys.kind is Kind.WAITGROUP:
-        return (yield from waitgroups.done(keys, arrival, 1, 0, name=name, request=request))
-    counted = yield Command(("ZSCORE", keys.cycles, arrival))
+        return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request))
+    counted = yield Command(("ZSCORE", keys.cycles, Participant.of(arrival).uid))
     if counted is not None:
         return barriers.Arrived(
             counted=False, arrived=0, expected=0, cycle=int(counted), phase="Open", epoch="", repeated=True
         )
-    return (yield from barriers.arrive(keys, arrival, 0, name=name, request=request))
+    return (
+        yield from barriers.arrive(
+            keys, arrival, exist_ms, name=name, request=request, ended="rename" if renames else "keep"
+        )
+    )

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
 
-from konductor_core.errors import BelowZero
+from konductor_core.errors import BelowZero, WaitGroupFailed
 from konductor_core.flows.latches import Wait, call_when_created, check_replicas, since
 from konductor_core.flows.steps import Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import new_request_id
+from konductor_core.values.participants import Participant
 
 if TYPE_CHECKING:
     from konductor_core.flows.latches import LatchState
@@ -60,6 +61,7 @@ class _Wait(Wait[Finished]):
     """A wait for the end of the current round, or of the one that the first member begins."""
 
     function: ClassVar[str] = FUNCTIONS["waitgroup_wait"]
+    failure = WaitGroupFailed
 
     def __init__(self, keys: ObjectKeys, *, allow_idle: bool, who: str) -> None:
         super().__init__(keys, who=who)
@@ -69,9 +71,10 @@ class _Wait(Wait[Finished]):
         return (self.request, cycle, int(self.allow_idle))
 
     def describe(self, state: LatchState) -> str:
-        if state.note == "Idle":
+        if not state.target:
             return "idle, waiting for the first member"
-        return f"{max(0, state.target - state.current)}/{state.target} done, waiting for {state.current} more"
+        trouble = f"; {state.note}" if state.note else ""
+        return f"{max(0, state.target - state.current)}/{state.target} done, waiting for {state.current} more{trouble}"
 
     def result(self, state: LatchState) -> Finished:
         return Finished(state.current, state.target, state.cycle, state.epoch, state.open_ms)
@@ -79,7 +82,7 @@ class _Wait(Wait[Finished]):
 
 def add(
     keys: ObjectKeys,
-    member: str,
+    member: str | Participant,
     count: int,
     exist_ms: int,
     *,
@@ -91,7 +94,8 @@ def add(
 
     Calls with the same `request` count once and get the same answer. Raises `NotFound`, `Unavailable`.
     """
-    call = Call(ADD, keys.meta, (request or new_request_id(), member, count, name), replicas)
+    member, *more = Participant.of(member, name)
+    call = Call(ADD, keys.meta, (request or new_request_id(), member, count, *more), replicas)
     answer = yield from call_when_created(keys, call, exist_ms)
     check_replicas(answer, replicas, f"what was added to {keys.id}", "add again under the same name")
     return _counted(answer.reply)
@@ -99,7 +103,7 @@ def add(
 
 def done(
     keys: ObjectKeys,
-    member: str,
+    member: str | Participant,
     count: int,
     exist_ms: int,
     *,
@@ -108,7 +112,8 @@ def done(
     replicas: int = 0,
 ) -> Flow[Counted]:
     """Mark a member as done, or `count` without a name. Raises `BelowZero`, and the errors of `add`."""
-    call = Call(DONE, keys.meta, (request or new_request_id(), member, count, name), replicas)
+    member, *more = Participant.of(member, name)
+    call = Call(DONE, keys.meta, (request or new_request_id(), member, count, *more), replicas)
     answer = yield from call_when_created(keys, call, exist_ms)
     reply = answer.reply
     if reply[0] == Code.BELOW:
@@ -133,6 +138,6 @@ def wait(
     """Wait until all members are done: without end for a timeout of None; 0 asks once.
 
     If no member was added yet, it waits for the first one, unless `allow_idle`. Raises `WaitTimeout`, `NotFound`
-    (with `must_exist`), `Unavailable`.
+    (with `must_exist`), `WaitGroupFailed`, `Unavailable`.
     """
     return (yield from _Wait(keys, allow_idle=allow_idle, who=who).run(timeout_ms, must_exist=must_exist))

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from konductor_core.models import Status
 
-__all__ = ["FACTS", "Fact", "deployment_fact", "fact_of", "job_fact", "pod_fact"]
+__all__ = ["FACTS", "Fact", "deployment_fact", "fact_of", "is_interrupted", "job_fact", "pod_fact"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,11 +51,19 @@ def job_fact(body: Mapping[str, Any]) -> Fact:
     return Fact(word, amount=done, detail=counted)
 
 
+def is_interrupted(pod: Mapping[str, Any]) -> bool:
+    """Tell if a pod is being deleted or evicted. Its program may exit with 0 then, without having done its work."""
+    is_deleted = bool((pod.get("metadata") or {}).get("deletionTimestamp"))
+    return is_deleted or _condition(pod, "DisruptionTarget").get("status") == "True"
+
+
 def pod_fact(body: Mapping[str, Any]) -> Fact:
     """Return the state of a Pod. A Pod without an owner that has ended keeps its state."""
     metadata = body.get("metadata") or {}
     phase = (body.get("status") or {}).get("phase") or "Pending"
     owners = metadata.get("ownerReferences") or []
+    if phase == "Succeeded" and is_interrupted(body):
+        return Fact("Terminating", detail="it was evicted or deleted")
     if phase in {"Succeeded", "Failed"}:
         is_bare = not any(owner.get("controller") for owner in owners)
         others = frozenset({"Ready", "Running", "Succeeded", "Failed"} - {phase})
@@ -113,7 +121,8 @@ def fact_of(status: Status) -> Fact:
             free = f"{status.available} of {status.spec.permits} permits free"
             return Fact(status.phase, frozenset({status.phase}), status.available, detail=free)
         case WaitGroupStatus():
-            return Fact(status.phase, frozenset({status.phase}), detail=f"{status.counter} left")
+            never = frozenset({"Done", "Waiting", "Idle"} if status.phase == "Failed" else ())
+            return Fact(status.phase, frozenset({status.phase}), never=never, detail=f"{status.counter} left")
         case OnceStatus():
             never = frozenset({"Running", "Pending"} if status.phase == "Done" else ())
             return Fact(status.phase, frozenset({status.phase}), never=never)

@@ -6,10 +6,11 @@ import os
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from konductor_core import flows
-from konductor_core.errors import InvalidInput, quoted
+from konductor_core.errors import Denied, InvalidInput, quoted
 from konductor_core.values import identity
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
+from konductor_core.values.participants import COPY, Participant
 
 if TYPE_CHECKING:
     from konductor_core.flows.permits import AcquireRequest
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from konductor_core.values.durations import Duration
     from konductor_core.values.identity import Owner
 
-__all__ = ["Caller", "keying", "lease_ttl_ms"]
+__all__ = ["Caller", "keying", "lease_ttl_ms", "warn_uncounted"]
 
 
 class Caller(NamedTuple):
@@ -66,11 +67,27 @@ class Caller(NamedTuple):
             own = f"{self.base}/{callers.thread_or_task()}"
         return identity.arrival_id(os.environ, own)
 
-    def name_of(self, arrival: str, name: str | None = None) -> str:
-        """Return the name of an arrival: as given, else that of this Job or pod for its own ID, else nothing."""
-        if name is not None:
-            return identity.check_holder(name, "name")
-        return identity.arrival_name(os.environ, arrival)
+    def is_anonymous(self, arrival: str | None) -> bool:
+        """Tell if the arrival ID is that of this thread or task, which no retry elsewhere can repeat."""
+        return arrival is None and self.shared and not self.holder and not identity.arrival_id(os.environ, "")
+
+    def participant(self, arrival: str, name: str | None = None) -> Participant:
+        """Return the participant with an ID, or for an empty one this Job's members without a name.
+
+        Raises `Denied` in a copy of a pod, unless the ID is another than the pod's.
+        """
+        own = Participant.from_env(os.environ)
+        if os.environ.get(COPY) and arrival in {"", own.id}:
+            raise Denied(
+                "this pod is a copy of another one, and does not count in its place",
+                hint="if the work is done, give its ID, which koncli status -o wide shows",
+            )
+        shown = identity.arrival_name(os.environ, arrival) if name is None else identity.check_holder(name, "name")
+        if arrival == own.id:
+            return own._replace(name=shown)
+        if not arrival and own.attempt and own.id not in {self.owner.pod, own.attempt}:
+            return Participant("", shown, own.attempt, own.pool or f"#{own.id}")
+        return Participant(arrival, shown)
 
     def waiter(self, holder: str | None = None, name: str | None = None) -> str:
         """Return the name under which `explain` and `status` show a waiter."""
@@ -115,6 +132,14 @@ class Caller(NamedTuple):
     def ttl_ms(self, ttl: Duration, *, force: bool = False) -> int:
         """Return a TTL in milliseconds. Raises `InvalidInput` below 100 ms, and for 0 outside pods without `force`."""
         return lease_ttl_ms(ttl, endless=force or bool(self.owner.uid))
+
+
+def warn_uncounted(target: str, who: str, example: str) -> None:
+    """Log that a call without an ID did not count. The tasks of a worker pool share the ID of their thread or pod."""
+    import logging
+
+    text = "%s has counted %s before, so this call does not count. Give each task an ID of its own: %s"
+    logging.getLogger("konductor_core").warning(text, target, who, example)
 
 
 def _user() -> str:

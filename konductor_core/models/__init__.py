@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from konductor_core.models.barrier import Arrival, BarrierPhase, BarrierSpec, BarrierStatus
     from konductor_core.models.base import Model, Spec
+    from konductor_core.models.failures import Failure, OnFailure
     from konductor_core.models.gate import Check, Condition, GateOverride, GatePhase, GateSpec, GateStatus, GateVerdict
     from konductor_core.models.lease import LeasePhase, LeaseSpec, LeaseStatus
     from konductor_core.models.mutex import MutexPhase, MutexSpec, MutexStatus
@@ -34,6 +35,7 @@ __all__ = [
     "Check",
     "Condition",
     "Event",
+    "Failure",
     "GateOverride",
     "GatePhase",
     "GateSpec",
@@ -50,6 +52,7 @@ __all__ = [
     "MutexPhase",
     "MutexSpec",
     "MutexStatus",
+    "OnFailure",
     "OncePhase",
     "OnceSpec",
     "OnceStatus",
@@ -79,6 +82,7 @@ _WHERE: Final = {
     "Check": "gate",
     "Condition": "gate",
     "Event": "objects",
+    "Failure": "failures",
     "GateOverride": "gate",
     "GatePhase": "gate",
     "GateSpec": "gate",
@@ -95,6 +99,7 @@ _WHERE: Final = {
     "MutexPhase": "mutex",
     "MutexSpec": "mutex",
     "MutexStatus": "mutex",
+    "OnFailure": "failures",
     "OncePhase": "once",
     "OnceSpec": "once",
     "OnceStatus": "once",

@@ -21,6 +21,7 @@ from konductor_core.models.base import (
     nested_spec,
     text,
 )
+from konductor_core.models.failures import Failure, OnFailure, failure_list, failure_policy
 from konductor_core.models.objects import Listener, Missing, Named, Status, named
 from konductor_core.values.identity import Kind
 
@@ -53,6 +54,7 @@ class BarrierSpec(Spec):
         metadata=duration("The barrier fails if it is not open this long after it was created or reset.", minimum_ms=1),
     )
     cyclic: bool = field(default=False, metadata=flag("Start the next cycle each time the barrier opens."))
+    on_failure: OnFailure = field(default="Wait", kw_only=True, metadata=failure_policy())
 
     def _cross_check(self) -> None:
         if self.quorum is not None and self.quorum > self.expected:
@@ -98,11 +100,13 @@ class BarrierStatus(Status):
     opened_ms: int | None = field(default=None, metadata=moment("The time at which it opened.", name="openedAt"))
     failed_ms: int | None = field(default=None, metadata=moment("The time at which it failed.", name="failedAt"))
     reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True))
+    reopened_ms: int | None = field(default=None, metadata=moment("The time of its last reopening.", name="reopenedAt"))
     arrivals_total: int = field(metadata=count("The number of arrivals, listed or not."))
     arrivals: tuple[Arrival, ...] = field(default=(), metadata=items("The arrivals.", Arrival))
     missing: tuple[Missing, ...] = field(
         default=(), metadata=items("Pods that are known to arrive, by their annotations, and have not.", Missing)
     )
+    failures: tuple[Failure, ...] = field(default=(), metadata=failure_list())
     waiters: tuple[Listener, ...] = field(default=(), metadata=items("The waiters.", Listener))
     counters: Mapping[str, int] = field(
         default_factory=dict, metadata=mapping("Counters since the object was created or reset.")

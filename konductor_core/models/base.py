@@ -105,9 +105,9 @@ def moment(description: str, *, name: str | None = None) -> dict[str, Shape]:
     return Shape(form="time", description=description, name=name).metadata()
 
 
-def choice(description: str, *choices: str) -> dict[str, Shape]:
-    """Describe one of a few words."""
-    return Shape(form="choice", description=description, choices=choices).metadata()
+def choice(description: str, *choices: str, sparse: bool = False) -> dict[str, Shape]:
+    """Describe one of a few words. With `sparse`, the default is written nowhere."""
+    return Shape(form="choice", description=description, choices=choices, sparse=sparse).metadata()
 
 
 def flag(description: str, *, sparse: bool = False) -> dict[str, Shape]:
@@ -130,9 +130,9 @@ def namespace_of(description: str) -> dict[str, Shape]:
     return Shape(form="namespace", description=description).metadata()
 
 
-def items(description: str, of: type[Model]) -> dict[str, Shape]:
+def items(description: str, of: type[Model], *, sparse: bool = False) -> dict[str, Shape]:
     """Describe a tuple of models."""
-    return Shape(form="list", description=description, of=of).metadata()
+    return Shape(form="list", description=description, of=of, sparse=sparse).metadata()
 
 
 def parts(description: str, of: type[Checked], most: int) -> dict[str, Shape]:
@@ -185,7 +185,7 @@ class Model:
         document: dict[str, Any] = {}
         for each in fields_of(type(self)):
             value, shape = getattr(self, each.name), shape_of(each)
-            if value is None or shape.form == "internal" or (shape.sparse and not value):
+            if value is None or shape.form == "internal" or (shape.sparse and (not value or value == each.default)):
                 continue
             if shape.form == "spec":
                 document |= value.to_dict()

@@ -123,7 +123,7 @@ def _checked(spec: type[Checked]) -> dict[str, Any]:
 
 
 def _with_default(each: Field[Any], schema: dict[str, Any]) -> dict[str, Any]:
-    if each.default is MISSING or each.default in (None, ()):
+    if each.default is MISSING or each.default in (None, ()) or (shape_of(each).choices and shape_of(each).sparse):
         return schema
     return schema | {"default": to_text(each.default) if shape_of(each).form == "duration" else each.default}
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Literal
 
 from konductor_core.models.base import Column, Model, Spec, choice, count, items, mapping, moment, nested_spec, text
+from konductor_core.models.failures import Failure, OnFailure, failure_list, failure_policy
 from konductor_core.models.objects import Listener, Missing, Named, Status, named
 from konductor_core.values.identity import Kind
 
@@ -14,25 +15,27 @@ if TYPE_CHECKING:
 
 __all__ = ["Member", "WaitGroupPhase", "WaitGroupSpec", "WaitGroupStatus"]
 
-WaitGroupPhase = Literal["Idle", "Waiting", "Done"]
+WaitGroupPhase = Literal["Idle", "Waiting", "Done", "Failed"]
 
 
 @dataclass(frozen=True, slots=True)
 class WaitGroupSpec(Spec):
-    """The spec of a wait group. It has no fields: members are added and marked done by pods."""
+    """The spec of a wait group. Members are added and marked done by pods."""
 
     kind: ClassVar[Kind] = Kind.WAITGROUP
     about: ClassVar[str] = (
         "Counts members that are added and marked done. Any number of pods can wait until none is left."
     )
 
+    on_failure: OnFailure = field(default="Wait", kw_only=True, metadata=failure_policy())
+
 
 @dataclass(frozen=True, slots=True)
 class Member(Named, Model):
-    """A named member that is not done."""
+    """A named member."""
 
     id: str = field(metadata=text("The ID of the member."))
-    at_ms: int = field(metadata=moment("The time at which it was added."))
+    at_ms: int = field(metadata=moment("The time at which it was added, or was done."))
     name: str = field(default="", metadata=named())
 
 
@@ -49,7 +52,11 @@ class WaitGroupStatus(Status):
 
     phase: WaitGroupPhase = field(
         metadata=choice(
-            "Idle before the first member, Done when none is left, else Waiting.", "Idle", "Waiting", "Done"
+            "Idle before the first member, Done when none is left, Failed until it is reopened, else Waiting.",
+            "Idle",
+            "Waiting",
+            "Done",
+            "Failed",
         )
     )
     counter: int = field(metadata=count("The number of members that are not done."))
@@ -59,6 +66,12 @@ class WaitGroupStatus(Status):
     anonymous: int = field(metadata=count("The number of unnamed members that are not done."))
     round: int = field(metadata=count("The current round, or the last one if it has ended.", minimum=1))
     done_ms: int | None = field(default=None, metadata=moment("The time at which the last round ended.", name="doneAt"))
+    failed_ms: int | None = field(default=None, metadata=moment("The time at which it failed.", name="failedAt"))
+    reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True))
+    reopened_ms: int | None = field(default=None, metadata=moment("The time of its last reopening.", name="reopenedAt"))
+    finished: tuple[Member, ...] = field(
+        default=(), metadata=items("The named members that are done.", Member, sparse=True)
+    )
     finished_total: int = field(metadata=count("The number of named members that are done."))
     members_total: int = field(metadata=count("The number of named members that are not done, listed or not."))
     members: tuple[Member, ...] = field(default=(), metadata=items("The named members that are not done.", Member))
@@ -66,6 +79,7 @@ class WaitGroupStatus(Status):
         default=(),
         metadata=items("Pods that are known to be done at their end, by their annotations, and are not.", Missing),
     )
+    failures: tuple[Failure, ...] = field(default=(), metadata=failure_list())
     waiters: tuple[Listener, ...] = field(default=(), metadata=items("The waiters.", Listener))
     counters: Mapping[str, int] = field(
         default_factory=dict, metadata=mapping("Counters since the object was created or reset.")

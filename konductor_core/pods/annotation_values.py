@@ -112,7 +112,7 @@ class Values(Mapping[str, str]):
         return tuple(found.items())
 
     def run(self, annotation: Annotation) -> str:
-        """Return the run of a pod, empty for none."""
+        """Return the run or the arrival ID of a pod, empty for none."""
         value = self._plain(annotation)
         return "" if value is None else check_key(value, f"annotation {annotation}")
 

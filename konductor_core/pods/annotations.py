@@ -22,11 +22,15 @@ __all__ = [
     "CONNECTION_SECRET",
     "CONTROLLER",
     "COORDINATED_LABEL",
+    "DONE_INDEXES",
     "ENABLED_LABEL",
     "FORMER_UNTIL",
     "JOB_INDEX",
+    "JOB_NAME",
+    "JOB_UID",
     "MIN_REPLICAS_KEY",
     "MIRROR_LABEL",
+    "POOL",
     "PREFIX",
     "QUOTA_LABEL",
     "REDIS_CERTIFICATE",
@@ -40,6 +44,7 @@ __all__ = [
     "URL_KEY",
     "WAITS",
     "WEBHOOK",
+    "WORK",
     "Annotation",
     "resembled",
 ]
@@ -106,9 +111,9 @@ class Annotation(StrEnum):
         (
             "With `init` the pod waits and acquires in init containers. With `schedule` it does both unscheduled, and "
             "uses no node, memory or GPU until everything has opened and it has all its permits. Then the controller "
-            "removes its scheduling gate. A wait that fails or times out creates an Event of the pod, but does not "
-            "fail it: a pod that was never scheduled cannot fail. The default is the chart's `webhook.waitMode`, which "
-            "is `init` unless an administrator has changed it."
+            "removes its scheduling gate. A failed wait fails the pod, unless its `restartPolicy` is `Always`. A wait "
+            "that times out fails the pod of a CronJob; any other pod gets an Event and waits on. The default is the "
+            "chart's `webhook.waitMode`, which is `init` unless an administrator has changed it."
         ),
         "schedule",
     )
@@ -198,6 +203,15 @@ class Annotation(StrEnum):
             "`start` it arrives just before its own containers start, or just before it waits for the same barrier."
         ),
         "completion",
+    )
+    ARRIVAL_ID = (
+        "arrival-id",
+        "text of up to 253 bytes, also with variables",
+        (
+            "The work that the pod does: all pods with this ID count once together, at barriers and in wait groups. "
+            "Set it where no Job names the work, as for tasks of Airflow and Argo Workflows."
+        ),
+        "$(label:dag_id)/$(label:task_id)",
     )
     RUN = (
         "run",
@@ -333,6 +347,19 @@ ENABLED_LABEL: Final = f"{PREFIX}enabled"
 
 JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 """Annotation of the pods of an Indexed Job."""
+
+JOB_UID: Final = "batch.kubernetes.io/controller-uid"
+JOB_NAME: Final = "batch.kubernetes.io/job-name"
+"""Labels of the pods of a Job."""
+
+WORK: Final = f"arrival.{GROUP}/work"
+"""Annotation by the webhook: the name that all attempts at a pod's work share. Earlier releases ignore its prefix."""
+
+POOL: Final = f"arrival.{GROUP}/pool"
+"""Annotation by the webhook, of the pods of a Job that has several completions and no index."""
+
+DONE_INDEXES: Final = f"arrival.{GROUP}/done-indexes"
+"""Annotation by `koncli rerun`: the indexes of a Job that an earlier attempt has completed, such as `0,2-4`."""
 
 COORDINATED_LABEL: Final = f"{PREFIX}coordinated"
 """Label of the pods that the webhook has changed. The controller watches the pods that have it, whatever its value."""

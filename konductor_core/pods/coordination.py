@@ -92,6 +92,7 @@ class Coordination:
     priority: int = 0
     arrives: tuple[Arrive, ...] = ()
     arrive_on: ArriveOn = "success"
+    arrival_id: str = ""
     run: str = ""
     on_lost: OnLost = "continue"
     api: bool = False
@@ -122,6 +123,10 @@ class Coordination:
         """True if the pod needs added containers. Waits with `schedule` and arrivals at its end do not."""
         waits = bool(self.waits) and self.wait_mode == "init"
         return bool(self.acquires) or self.api or waits or (bool(self.arrives) and self.arrive_on == "start")
+
+    def meets_at(self, arrive: Arrive) -> bool:
+        """Tell if the pod waits for the others at a barrier at which it arrives: it is a worker of a gang."""
+        return arrive.kind is Kind.BARRIER and any(each.id == arrive.id for each in self.waits)
 
     def holder_of(self, pod: str, uid: str) -> str:
         """Return the holder of an unscheduled pod: the annotation with its variables replaced, or the pod's name.
@@ -163,6 +168,7 @@ class Coordination:
                 Arrive(kind, name, key=key) for kind, each in ARRIVES.items() for name, key in values.targets(each)
             ),
             arrive_on=values.choice(Annotation.ARRIVE_ON, "success", "completion", "start"),
+            arrival_id=values.run(Annotation.ARRIVAL_ID),
             run=values.run(Annotation.RUN),
             on_lost=values.choice(Annotation.ON_LOST, "continue", "signal", "delete-pod"),
             api=values.flag(Annotation.API, default=False),

@@ -32,13 +32,16 @@ _BEFORE_KEY: Final = re.compile(r"[^/:=]*/[^:=]*")
 _ADDED: Final = frozenset({"job-name", "controller-uid", "pod-template-hash", "controller-revision-hash"})
 """Labels without a prefix that Kubernetes adds to pods."""
 
+_TEXTS: Final = (Annotation.RUN, Annotation.ARRIVAL_ID)
+"""The annotations that may have variables anywhere."""
+
 _LISTS: Final = frozenset((*WAITS.values(), *ACQUIRES.values(), *ARRIVES.values()))
 """The annotations that name objects, with variables in their keys."""
 
 
 def need_schedule(annotations: Mapping[str, object]) -> bool:
     """Return whether the annotations of a pod have the variable `$(scheduled…)`."""
-    return any("$(scheduled" in str(annotations.get(name)) for name in (Annotation.RUN, *_LISTS))
+    return any("$(scheduled" in str(annotations.get(name)) for name in (*_TEXTS, *_LISTS))
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,13 +60,13 @@ class Variables:
         values = Values(self.annotations)
         if not values.flag(Annotation.INJECT, default=True):
             return dict(self.annotations)
-        found = [name for name in (Annotation.RUN, *_LISTS) if name in values]
+        found = [name for name in (*_TEXTS, *_LISTS) if name in values]
         return {**self.annotations, **{str(name): self._replace(name, values[name]) for name in found}}
 
     def _replace(self, annotation: Annotation, text: str) -> str:
         def value(match: re.Match[str]) -> str:
             try:
-                if annotation == Annotation.RUN:
+                if annotation in _TEXTS:
                     return self._value(match)
                 _check_place(match)
                 return join_key("", self._value(match)).removeprefix("/")
@@ -98,7 +101,10 @@ class Variables:
         if isinstance(self.scheduled, str):
             raise InvalidInput(f"has no value: {self.scheduled}")
         shift_by = timedelta(milliseconds=-shift_ms if sign == "-" else shift_ms)
-        return (self.scheduled + shift_by).strftime(form)  # by the clock on the wall: the zone's offset stays
+        try:
+            return (self.scheduled + shift_by).strftime(form)  # by the clock on the wall: the zone's offset stays
+        except OverflowError:
+            raise InvalidInput("is outside the years 1 to 9999: correct the Job's scheduled time") from None
 
 
 def _check_place(variable: re.Match[str]) -> None:

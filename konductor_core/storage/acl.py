@@ -44,7 +44,7 @@ CLIENT_COMMANDS: Final = (
 FUNCTION_COMMANDS: Final = (
     *("get", "persist", "pexpire", "pexpireat", "pttl", "set", "time", "type", "unlink"),
     *("hdel", "hget", "hgetall", "hincrby", "hlen", "hmget", "hset"),
-    *("incr", "publish", "rpush", "sadd", "srem", "xadd"),
+    *("incr", "publish", "rpush", "sadd", "srem", "xadd", "xrange"),
     *("zadd", "zcard", "zcount", "zrange", "zrangebyscore", "zrank", "zrem", "zremrangebyrank"),
     "zscore",
 )

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_8c07d758a5"
+NAME: Final = "konductor_d6b86febbd"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -11,6 +11,7 @@ OPERATIONS: Final = (
     "barrier_read",
     "barrier_reset",
     "barrier_wait",
+    "barrier_withdraw",
     "dirty_clean",
     "gate_define",
     "gate_evaluate",
@@ -22,7 +23,9 @@ OPERATIONS: Final = (
     "keys_read",
     "latch_delete",
     "latch_expect",
+    "latch_fail",
     "latch_leave",
+    "latch_reopen",
     "once_complete",
     "once_fail",
     "once_wait",
@@ -47,8 +50,8 @@ OPERATIONS: Final = (
     "waitgroup_wait",
 )
 SOURCE: Final = """\
-#!lua name=konductor_8c07d758a5
-local LIBRARY = 'konductor_8c07d758a5'
+#!lua name=konductor_d6b86febbd
+local LIBRARY = 'konductor_d6b86febbd'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -249,6 +252,7 @@ local HISTORY_LENGTH = '500'
 local DIRTY_LIMIT = 10000
 local REPORTED = {
   opened = true, failed = true, closed = true, expired = true, lost = true, reclaimed = true, ['force-released'] = true,
+  reopened = true,
 }
 local function set(object, field, value)
   object.fields[field] = value
@@ -2585,6 +2589,13 @@ local function change(object, field, value)
   set(object, field, value)
   object.changed = true
 end
+local function clear_fields(object, fields)
+  for _, field in ipairs(fields) do
+    object.state[field] = nil
+    object.fields[field] = nil
+    call('HDEL', object.meta, field)
+  end
+end
 local function begin_life(object, phase, fields)
   for _, part in ipairs(object.parts) do
     call('UNLINK', part)
@@ -2593,11 +2604,7 @@ local function begin_life(object, phase, fields)
   change(object, 'epoch', object.epoch)
   change(object, 'created', text(NOW))
   change(object, 'phase', phase)
-  for _, field in ipairs(fields) do
-    object.state[field] = nil
-    object.fields[field] = nil
-    call('HDEL', object.meta, field)
-  end
+  clear_fields(object, fields)
   if object.keyed and not object.parent then
     keys.end_all(object)
   end
@@ -2682,7 +2689,7 @@ local function differs(object, spec)
     return true
   end
   for field, value in pairs(spec) do
-    if object.state[field] ~= value then
+    if (object.state[field] or '') ~= value then
       return true
     end
   end
@@ -2775,7 +2782,192 @@ local function reset(request, detail, kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-local COMING_SHOWN = 100
+local notes = {}
+do
+  local function field(topic, id)
+    return ' ' .. topic .. ' ' .. id
+  end
+  function notes.last(object, topic, id)
+    local found = weigh({call('HGET', object.called, field(topic, id))})[1]
+    local cycle, value = string.match(found or '', '^(%d+) (.*)$')
+    return value, cycle
+  end
+  function notes.get(object, topic, id)
+    local value, cycle = notes.last(object, topic, id)
+    return cycle == object.state.cycle and value or nil
+  end
+  function notes.count(object, topic, id)
+    return tonumber(notes.get(object, topic, id) or '') or 0
+  end
+  function notes.put(object, topic, id, value)
+    call('HSET', object.called, field(topic, id), object.state.cycle .. ' ' .. value)
+  end
+  function notes.add(object, topic, id, count)
+    notes.put(object, topic, id, text(notes.count(object, topic, id) + count))
+  end
+  function notes.drop(object, topic, id)
+    call('HDEL', object.called, field(topic, id))
+  end
+end
+local participants = {}
+do
+  local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
+  local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
+  function participants.of(id, i)
+    local who = {id = id, name = ARGV[i] or '', attempt = ARGV[i + 1] or '', pool = ARGV[i + 2] or ''}
+    who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
+    return who
+  end
+  local function work_of(uid, name)
+    local index = string.match(uid, UID .. '(/%d+)$')
+    return index and string.sub(name, 1, -#index - 1) .. index or name
+  end
+  local function name_of(object, id, at)
+    local name = weigh({call('HGET', object.called, id)})[1]
+    for _, event in ipairs(name and {} or call('XRANGE', object.events, text(at - 1), '+', 'COUNT', PAGE)) do
+      local fields = weigh(event[2])
+      name = fields[4] == id and fields[12] or name
+    end
+    return name or ''
+  end
+  local function adopt(object, counted)
+    local from = notes.get(object, 'adopted', 'until') or '(' .. text(number(object, 'done'))
+    local rows = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
+    for i = 1, #rows, 2 do
+      local id = rows[i]
+      local is_uid = string.match(id, UID) and may_go_on()
+      if is_uid and not (notes.get(object, 'tried', id) or notes.get(object, 'counted', id)) then
+        local name = name_of(object, id, tonumber(rows[i + 1]))
+        local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
+        local pool = is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''
+        notes.put(object, 'counted', id, pool)
+        notes.put(object, 'counted', work_of(id, name), 'adopted')
+        notes.add(object, 'pool', pool, 1)
+      end
+    end
+    if #rows > 0 then
+      notes.put(object, 'adopted', 'until', rows[#rows])
+    end
+  end
+  function participants.has(object, counted, id)
+    return call('ZSCORE', counted, id) or notes.get(object, 'counted', id)
+  end
+  function participants.beyond(object, who, count)
+    local ahead = notes.count(object, 'attempt', who.attempt) + count - notes.count(object, 'pool', who.pool)
+    return math.max(0, math.min(count, ahead))
+  end
+  function participants.tally(object, who, count, new)
+    notes.add(object, 'attempt', who.attempt, count)
+    notes.add(object, 'pool', who.pool, new)
+  end
+  function participants.is_new(object, counted, who)
+    if who.attempt == '' then
+      return not participants.has(object, counted, who.id)
+    end
+    adopt(object, counted)
+    if who.pool == '' then
+      local at = tonumber(call('ZSCORE', counted, who.id) or '') or 0
+      return not (at > number(object, 'done') or notes.get(object, 'counted', who.id)
+        or call('ZSCORE', counted, who.uid) or notes.get(object, 'counted', work_of(who.uid, who.name)) == 'adopted')
+    elseif notes.get(object, 'tried', who.uid) then
+      return false
+    elseif call('ZSCORE', counted, who.id) and notes.get(object, 'counted', who.id) ~= who.pool then
+      notes.put(object, 'counted', who.id, who.pool) -- its name did not show its pool
+      notes.add(object, 'pool', who.pool, 1)
+    end
+    return participants.beyond(object, who, 1) > 0
+  end
+  function participants.note(object, who, is_new)
+    if who.attempt == '' or notes.get(object, 'tried', who.uid) then
+      return
+    elseif who.pool ~= '' then
+      participants.tally(object, who, 1, is_new and 1 or 0)
+    end
+    notes.put(object, 'tried', who.uid, '')
+    notes.put(object, 'counted', who.id, who.pool)
+  end
+  function participants.forget(object, who, was_counted)
+    if who.pool ~= '' then
+      participants.tally(object, who, -1, was_counted and -1 or 0)
+    end
+    notes.drop(object, 'tried', who.uid)
+    notes.drop(object, 'counted', who.id)
+  end
+  function participants.unused(counted, id)
+    return call('ZSCORE', counted, id) and '+' .. id or id
+  end
+end
+local coming = {}
+do
+  local SHOWN = 100
+  function coming.failure(object, id)
+    local noted = notes.get(object, 'failure', id) or ''
+    local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\\n]*)\\n(.*)')
+    return at and {at = tonumber(at), lost = tonumber(lost), sentence = sentence, json = json}
+  end
+  function coming.list(object, counted, limit)
+    local list = {}
+    for _, row in ipairs(members(object.coming, 0, limit or SHOWN)) do
+      local id, name = string.match(row, '^([^\\n]+)\\n(.*)$')
+      if id and not participants.has(object, counted, id) then
+        local failure = coming.failure(object, id)
+        local done = failure and notes.count(object, 'pool', id) or 0 -- by any attempt
+        if failure then
+          failure.lost = failure.lost - done
+        end
+        list[#list + 1] = (done == 0 or failure.lost > 0) and {id = id, name = name, failure = failure} or nil
+      end
+    end
+    return list
+  end
+  function coming.trouble(object, counted)
+    local first = coming.list(object, counted, math.min(SHOWN, call('ZCOUNT', object.coming, '-inf', 0)))[1]
+    return first and first.failure and first.failure.sentence
+  end
+  function coming.name(object, id, given)
+    if given ~= '' then
+      return given
+    end
+    for _, row in ipairs(members(object.coming, 0, SHOWN)) do
+      if string.sub(row, 1, #id + 1) == id .. '\\n' then
+        return string.sub(row, #id + 2)
+      end
+    end
+    return ''
+  end
+end
+local failing = {kinds = {}}
+function failing.latch(use)
+  local kind = failing.kinds[string.match(id_of(KEY), '^%a+')]
+  if not kind then
+    error('KONDUCTOR the key must be that of a barrier or a wait group, got ' .. KEY)
+  end
+  local object = latch_for(use, kind)
+  kind.advance(object)
+  return object, kind
+end
+function failing.fail(object, moment, reason, count, target)
+  change(object, 'phase', 'Failed')
+  change(object, 'failed', moment)
+  change(object, 'reason', reason)
+  end_waits(object)
+  record(object, 'failed', '', '', text(count), reason)
+  tell(object, 'failed', object.state.cycle, count, target, reason)
+end
+function failing.is_eager(object)
+  return call('HGET', object.parent or object.meta, 'onfailure') == 'Fail'
+end
+function failing.once(use, act)
+  local object, kind = failing.latch(use)
+  if not object.epoch then
+    return {'absent', -1, '', ''}
+  end
+  local code = (answered(object, ARGV[1]) or {})[1] or act(object, kind)
+  remember(object, ARGV[1], code)
+  finish(object)
+  local phase = object.state.phase
+  return {code, until_moment(kind.deadline(object)), phase, phase == 'Failed' and object.state.reason or ''}
+end
 local function append_named(reply, object, zset, limit)
   local rows = members(zset, 0, limit, 'WITHSCORES')
   reply[#reply + 1] = #rows / 2
@@ -2791,26 +2983,12 @@ local function append_named(reply, object, zset, limit)
   end
 end
 local function append_coming(reply, object, come)
-  local at = #reply + 1
-  reply[at] = 0
-  for _, pod in ipairs(members(object.coming, 0, COMING_SHOWN)) do
-    local id, name = string.match(pod, '^([^\\n]+)\\n(.*)$')
-    if id and not call('ZSCORE', come, id) then
-      reply[at] = reply[at] + 1
-      reply[#reply + 1], reply[#reply + 2] = id, name
-    end
+  local list = coming.list(object, come)
+  reply[#reply + 1] = #list
+  for _, each in ipairs(list) do
+    local failure = each.failure and each.failure.json or ''
+    reply[#reply + 1], reply[#reply + 2], reply[#reply + 3] = each.id, each.name, failure
   end
-end
-local function known_as(object, id, given)
-  if given and given ~= '' then
-    return given
-  end
-  for _, pod in ipairs(members(object.coming, 0, COMING_SHOWN)) do
-    if string.sub(pod, 1, #id + 1) == id .. '\\n' then
-      return string.sub(pod, #id + 2)
-    end
-  end
-  return ''
 end
 local function snapshot(object, head, zset, limit, waiters_limit, come)
   local fields = read_fields(object.meta)
@@ -2861,18 +3039,129 @@ operation('latch_leave', FREES, function()
 end)
 end
 do
-operation('latch_expect', GROWS, function()
-  local object = latch()
-  if not object.epoch then
-    return {'absent', -1}
+local RECORDED = 50 -- failures of one report that the history gets
+local function read_arguments()
+  local list, has_failure = {}, false
+  for i = 3, math.min(#ARGV, LONGEST_ARGS), 3 do
+    local at, lost, rest = string.match(ARGV[i + 2] or '', '^(%d+) (%d+) (.*)')
+    list[#list + 1] = {
+      id = ARGV[i], name = ARGV[i + 1] or '', at = tonumber(at or ''), lost = lost, rest = rest,
+      is_gone = ARGV[i + 2] == '-',
+    }
+    has_failure = has_failure or at
+  end
+  return list, has_failure
+end
+local function note_failure(object, each, rank)
+  local known = coming.failure(object, each.id)
+  if not each.at then
+    notes.drop(object, 'failure', each.id)
+    object.changed = object.changed or known
+  elseif not known or known.sentence .. '\\n' .. known.json ~= each.rest then
+    local is_same = known and math.abs(known.at - each.at) < 1000 -- Kubernetes has the time in seconds
+    local at = is_same and known.at or math.min(NOW, each.at + 999)
+    notes.put(object, 'failure', each.id, text(at) .. ' ' .. each.lost .. ' ' .. each.rest)
+    object.changed = true
+    if not is_same and rank <= RECORDED then
+      record(object, 'participant-failed', each.id, '', '', string.match(each.rest, '^[^\\n]*'), each.name)
+    end
+  end
+end
+local function replace(object, counted, list)
+  local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\\n'), {}
+  for _, each in ipairs(list) do
+    given[each.id] = true
+    if each.at and each.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
+      each.at, each.is_gone = nil, true
+    end
+  end
+  for _, each in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+    list[#list + 1] = each.failure and not given[each.id] and each or nil
   end
   call('UNLINK', object.coming)
-  for i = 1, #ARGV, 2 do
-    call('ZADD', object.coming, text(i), ARGV[i] .. '\\n' .. (ARGV[i + 1] or ''))
+  for rank, each in ipairs(list) do
+    if not participants.has(object, counted, each.id) then
+      if given[each.id] then
+        note_failure(object, each, rank)
+      end
+      if not each.is_gone then
+        call('ZADD', object.coming, (each.at or each.failure) and rank - #list or 1, each.id .. '\\n' .. each.name)
+      end
+    end
   end
-  object.changed = true
+  object.changed = object.changed or before ~= table.concat(members(object.coming, 0, LONGEST_ARGS), '\\n')
+end
+local function judge(object, kind, living)
+  local lost, cause = 0, nil
+  for _, each in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
+    local failure = each.failure
+    if not failure then
+      living = living + 1
+    elseif failure.lost > 0 then
+      lost = lost + failure.lost
+      cause = cause or failure.at > number(object, 'reopened') and failure.sentence
+    end
+  end
+  local phase = object.state.phase
+  if phase ~= 'Waiting' and phase ~= 'Failed' or not kind.is_blocked(object, lost, living) then
+    return 0
+  elseif phase == 'Waiting' and cause and failing.is_eager(object) then
+    failing.fail(object, text(NOW), cause, kind.progress(object))
+  end
+  return lost
+end
+operation('latch_expect', GROWS, function()
+  local epoch, unlisted = ARGV[1], whole(2, 'unlisted', 0)
+  local list, has_failure = read_arguments()
+  local object, kind = failing.latch(has_failure and epoch == '' and MAKES or USES)
+  if not object.epoch or epoch ~= '' and epoch ~= object.epoch then
+    finish(object)
+    return {'absent', -1, 0}
+  end
+  replace(object, object[kind.counted], list)
+  local lost = judge(object, kind, unlisted)
+  if has_failure and object.changed then
+    change(object, 'progress', '0') -- waiters hear of a failure at once
+    tell_progress(object, kind.progress(object))
+  end
   finish(object)
-  return {'updated', -1}
+  if object.parent and not object.changed then -- the list is a new key in Redis
+    call('PEXPIRE', object.coming, math.max(1, call('PTTL', object.meta)))
+  end
+  return {'updated', -1, lost}
+end)
+end
+do
+operation('latch_fail', GROWS, function()
+  return failing.once(MAKES, function(object, kind)
+    local phase = object.state.phase
+    if phase == 'Open' or phase == 'Done' then
+      return 'open'
+    elseif phase == 'Failed' then
+      return 'unchanged'
+    end
+    failing.fail(object, text(NOW), ARGV[2] or '', kind.progress(object))
+    return 'updated'
+  end)
+end)
+end
+do
+operation('latch_reopen', GROWS, function()
+  local timeout = whole(2, 'timeout', 0)
+  return failing.once(USES, function(object, kind)
+    local phase = object.state.phase
+    if phase == 'Failed' or phase == 'Waiting' and timeout > 0 then
+      record(object, 'reopened', '', '', '', ARGV[3])
+      clear_fields(object, {'failed', 'reason'})
+      change(object, 'phase', 'Waiting')
+      change(object, 'reopened', text(NOW))
+      kind.resume(object, timeout)
+      return 'updated'
+    elseif phase == 'Waiting' and failing.is_eager(object) then
+      change(object, 'reopened', text(NOW)) -- the controller may not have reported the failure yet
+    end
+    return 'unchanged'
+  end)
 end)
 end
   do
@@ -2911,12 +3200,9 @@ end
 local function advance(object)
   if object.epoch and deadline(object) <= NOW then
     local reason = 'timeout with ' .. text(arrived(object)) .. '/' .. text(target(object)) .. ' arrived'
-    change(object, 'phase', 'Failed')
-    change(object, 'failed', object.state.deadline)
-    change(object, 'reason', reason)
-    end_waits(object)
-    record(object, 'failed', '', '', text(arrived(object)), reason)
-    tell(object, 'failed', object.state.cycle, arrived(object), target(object), reason)
+    local trouble = coming.trouble(object, object.arrivals)
+    reason = trouble and reason .. '; ' .. trouble or reason
+    failing.fail(object, object.state.deadline, reason, arrived(object), target(object))
   end
 end
 local function open_if_complete(object)
@@ -2924,14 +3210,21 @@ local function open_if_complete(object)
     open(object)
   end
 end
-local function set_deadline(object)
-  local timeout = number(object, 'timeout')
+local function set_deadline(object, timeout)
+  timeout = timeout or number(object, 'timeout')
   local start = number(object, 'created')
   if is_cyclic(object) then
     local first = call('ZRANGE', object.arrivals, 0, 0, 'WITHSCORES')
     start = tonumber(first[2] or '')
   end
+  start = start and math.max(start, number(object, 'reopened'))
   change(object, 'deadline', timeout > 0 and start and text(start + timeout) or '')
+end
+local function resume_deadline(object)
+  if object.state.phase == 'Waiting' and not object.state.deadline then
+    change(object, 'reopened', text(NOW))
+    set_deadline(object)
+  end
 end
 local function add_arrival(object, id, name)
   call('ZADD', object.arrivals, text(NOW), id)
@@ -2952,38 +3245,53 @@ local function missing_names(object)
   if left < 1 or left > NAMED_MOST then
     return nil
   end
-  append_coming(names, object, object.arrivals)
-  if names[1] ~= left then
-    return nil
+  for i, each in ipairs(coming.list(object, object.arrivals)) do
+    names[i] = each.name
   end
-  for i = 1, left do
-    names[i] = names[2 * i + 1]
+  return #names == left and table.concat(names, ', ') or nil
+end
+local function progress(object)
+  local count, note, trouble = arrived(object), missing_names(object), coming.trouble(object, object.arrivals)
+  if trouble then
+    note = (note or text(target(object) - count) .. ' more') .. '; ' .. trouble
   end
-  return table.concat(names, ', ', 1, left)
+  return count, target(object), note
 end
 local function begin_epoch(object)
-  begin_life(object, 'Waiting', {'lastcycle', 'opened', 'failed', 'reason', 'progress', 'shown', 'repeats'})
+  begin_life(object, 'Waiting', {'lastcycle', 'opened', 'failed', 'reason', 'reopened', 'progress', 'shown', 'repeats'})
   change(object, 'cycle', '1')
   set_deadline(object)
 end
 local BARRIER = latch_kind{
-  fields = {'expected', 'quorum', 'timeout', 'cyclic'},
+  fields = {'expected', 'quorum', 'timeout', 'cyclic', 'onfailure'},
   begin = begin_epoch,
   deadline = deadline,
   restarts = function(former, spec) return former.cyclic ~= spec.cyclic end,
-  settle = function(object)
-    if object.state.phase == 'Waiting' then
+  settle = function(object, former)
+    if object.state.phase == 'Waiting' and former.timeout ~= object.state.timeout then
       set_deadline(object)
     end
     open_if_complete(object)
     advance(object)
   end,
+  counted = 'arrivals',
+  advance = advance,
+  progress = progress,
+  resume = function(object, timeout)
+    set_deadline(object, timeout > 0 and timeout or nil)
+    open_if_complete(object)
+  end,
+  is_blocked = function(object, lost, living)
+    return number(object, 'expected') - lost < target(object) and arrived(object) + living < target(object)
+  end,
 }
+failing.kinds.barrier = BARRIER
 do
 operation('barrier_define', GROWS, function()
   local spec = {
     labels = ARGV[2], expected = text(whole(3, 'expected', 1)), quorum = text(whole(4, 'quorum', 0)),
     timeout = text(whole(5, 'timeout', 0)), cyclic = ARGV[6] == '1' and '1' or '0', keyttl = keys.ttl_argument(7),
+    onfailure = ARGV[8] or '',
   }
   local object = latch()
   advance(object)
@@ -2991,26 +3299,42 @@ operation('barrier_define', GROWS, function()
 end)
 end
 do
-local function count_arrival(object, id)
-  if object.state.phase == 'Failed' then
-    return 'failed'
-  elseif call('ZSCORE', object.arrivals, id) then
-    change(object, 'repeats', text(number(object, 'repeats') + 1))
-    return 'already'
-  elseif object.state.phase == 'Open' and arrived(object) >= number(object, 'expected') then
+local function rename(object, who)
+  local at = ARGV[7] == 'rename' and call('ZSCORE', object.arrivals, who.uid)
+  if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
+    call('ZREM', object.arrivals, who.uid)
+    note_name(object, who.id, who.name)
+  end
+end
+local function count_arrival(object, who, pod)
+  local is_new = participants.is_new(object, object.arrivals, who)
+  if is_new and object.state.phase ~= 'Waiting' and arrived(object) >= number(object, 'expected') then
     return 'open'
   end
-  add_arrival(object, id, known_as(object, id, ARGV[3]))
+  participants.note(object, who, is_new)
+  if who.attempt ~= '' then
+    call('ZADD', object.cycles, object.state.cycle, who.uid) -- there the controller of any release looks for a pod
+  end
+  if pod ~= '' then
+    notes.put(object, 'present', who.id, pod)
+  end
+  if not is_new then
+    rename(object, who)
+    change(object, 'repeats', text(number(object, 'repeats') + 1))
+    return 'already'
+  end
+  add_arrival(object, participants.unused(object.arrivals, who.id), coming.name(object, who.id, who.name))
   return 'arrived'
 end
 local function arrive(object, request, id)
   local cycle = object.state.cycle
-  local code = count_arrival(object, id)
+  local is_refused = object.state.phase == 'Failed' and (ARGV[7] or '') == ''
+  local code = is_refused and 'failed' or count_arrival(object, participants.of(id, 3), ARGV[6] or '')
   local count, expected, needed = arrived(object), number(object, 'expected'), target(object)
   local next_change = until_moment(deadline(object))
   if code == 'arrived' then
     open_if_complete(object)
-    tell_progress(object, arrived(object), target(object), missing_names(object))
+    tell_progress(object, progress(object))
   end
   local phase = tonumber(object.state.lastcycle or '0') >= tonumber(cycle) and 'Open' or object.state.phase
   local reply = {code, next_change, object.epoch, cycle, count, expected, needed, phase}
@@ -3044,7 +3368,7 @@ local function awaited(object, holder, cycle)
 end
 local function arrive_again(object, holder, wanted)
   local current = tonumber(object.state.cycle)
-  if object.state.phase ~= 'Waiting' or wanted < current or call('ZSCORE', object.arrivals, holder) then
+  if object.state.phase ~= 'Waiting' or wanted < current or participants.has(object, object.arrivals, holder) then
     return wanted
   end
   add_arrival(object, holder, '')
@@ -3072,18 +3396,53 @@ operation('barrier_wait', GROWS, function()
   end
   if code == 'waiting' then
     register(object, request)
+    resume_deadline(object)
   else
     unregister(object, request)
   end
-  local missing = missing_names(object)
-  tell_progress(object, arrived(object), target(object), missing)
+  local present, needed, missing = progress(object)
+  tell_progress(object, present, needed, missing)
   finish(object)
-  local count = code == 'open' and is_cyclic(object) and target(object) or arrived(object)
+  local count = code == 'open' and is_cyclic(object) and needed or present
   return {
     code, code == 'waiting' and look_again(object, deadline(object), request) or -1, object.epoch, wanted, count,
-    target(object), code == 'open' and open_for(object, 'opened') or until_moment(deadline(object)),
+    needed, code == 'open' and open_for(object, 'opened') or until_moment(deadline(object)),
     object.state.reason or missing or '',
   }
+end)
+end
+do
+local function withdraw(object, who)
+  local was_counted = call('ZREM', object.arrivals, who.id) == 1
+  call('ZREM', object.cycles, who.id, who.uid)
+  call('HDEL', object.called, who.id)
+  notes.drop(object, 'present', who.id)
+  participants.forget(object, who, was_counted)
+  record(object, 'withdrawn', who.id, '', text(arrived(object)), 'cycle=' .. object.state.cycle, who.name)
+  if object.state.phase == 'Open' and arrived(object) < target(object) then
+    clear_fields(object, {'lastcycle', 'opened', 'deadline'})
+    change(object, 'phase', 'Waiting')
+    change(object, 'reopened', text(NOW))
+    record(object, 'reopened', '', '', '', 'without ' .. who.name)
+  elseif is_cyclic(object) and arrived(object) == 0 then
+    set_deadline(object)
+  end
+  tell_progress(object, progress(object))
+end
+operation('barrier_withdraw', FREES, function()
+  local who, pod = participants.of(ARGV[1], 2), ARGV[5] or ''
+  local object = latch_for(USES, BARRIER)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  advance(object)
+  local is_present = notes.get(object, 'present', who.id) == pod
+    or pod == '' and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
+  if is_present then
+    withdraw(object, who)
+  end
+  finish(object)
+  return {is_present and 'left' or 'unchanged', until_moment(deadline(object))}
 end)
 end
 do
@@ -3110,12 +3469,13 @@ local function read_arguments()
     fields = {
       owner = ARGV[1], labels = ARGV[2], expected = text(whole(3, 'expected', 1)),
       quorum = text(whole(4, 'quorum', 0)), timeout = text(whole(5, 'timeout', 0)),
-      cyclic = ARGV[6] == '1' and '1' or '0', keyttl = keys.ttl_argument(7),
+      cyclic = ARGV[6] == '1' and '1' or '0', keyttl = keys.ttl_argument(7), onfailure = ARGV[8],
     },
-    epoch = text(whole(9, 'epoch', 0)), created = text(whole(10, 'created', 0)), phase = ARGV[11],
-    decided = text(whole(12, 'decided', 0)), reason = ARGV[13], cycle = whole(14, 'cycle', 1), arrivals = {},
+    epoch = text(whole(10, 'epoch', 0)), created = text(whole(11, 'created', 0)), phase = ARGV[12],
+    decided = text(whole(13, 'decided', 0)), reason = ARGV[14], cycle = whole(15, 'cycle', 1), arrivals = {},
+    reopened = whole(16, 'reopened', 0), deadline = whole(17, 'deadline', 0),
   }
-  for i = 15, #ARGV, 3 do
+  for i = 18, #ARGV, 3 do
     lost.arrivals[#lost.arrivals + 1] = {id = ARGV[i], at = text(whole(i + 1, 'at_ms', 0)), name = ARGV[i + 2] or ''}
   end
   return lost
@@ -3135,7 +3495,7 @@ local function restore_phase(object, lost)
   end
 end
 local function revive(object, lost)
-  revive_latch(object, lost.fields, begin_epoch, lost.epoch, lost.created, ARGV[8])
+  revive_latch(object, lost.fields, begin_epoch, lost.epoch, lost.created, ARGV[9])
   for _, arrival in ipairs(lost.arrivals) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
     note_name(object, arrival.id, arrival.name)
@@ -3145,6 +3505,14 @@ local function revive(object, lost)
   end
   restore_phase(object, lost)
   set_deadline(object)
+  if lost.reopened > 0 then
+    change(object, 'reopened', text(lost.reopened))
+    if lost.deadline > 0 then
+      change(object, 'deadline', text(lost.deadline))
+    else
+      clear_fields(object, {'deadline'})
+    end
+  end
   record(object, 'restored', '', '', text(arrived(object)), 'for ' .. lost.fields.owner)
   open_if_complete(object)
   advance(object)
@@ -3169,6 +3537,7 @@ local function counter(object)
 end
 local function begin_epoch(object)
   begin_life(object, 'Idle', {'lastcycle', 'anonymous', 'added', 'done', 'progress', 'shown', 'repeats'})
+  clear_fields(object, {'failed', 'reason', 'reopened'})
   change(object, 'cycle', '1')
 end
 local function repeated(object)
@@ -3190,15 +3559,30 @@ local function end_round(object)
   record(object, 'done', '', '', object.state.added, 'round=' .. cycle)
   tell(object, 'open', cycle, 0, number(object, 'added'))
 end
+local function progress(object)
+  return counter(object), number(object, 'added'), coming.trouble(object, object.finished)
+end
 local WAITGROUP = latch_kind{
-  fields = {},
+  fields = {'onfailure'},
   begin = begin_epoch,
   deadline = deadline,
   restarts = function() return false end,
   settle = function() end,
+  counted = 'finished',
+  advance = function() end,
+  progress = progress,
+  resume = function(object)
+    if number(object, 'added') == 0 then
+      change(object, 'phase', 'Idle')
+    elseif counter(object) == 0 then
+      end_round(object)
+    end
+  end,
+  is_blocked = function(object, lost, living) return lost > 0 and living < counter(object) end,
 }
+failing.kinds.waitgroup = WAITGROUP
 local function change_counter(use, step)
-  local request, member, count = ARGV[1], ARGV[2], whole(3, 'count', 1)
+  local request, who, count = ARGV[1], participants.of(ARGV[2], 4), whole(3, 'count', 1)
   local object = latch_for(use, WAITGROUP)
   if not object.epoch then
     return {'absent', -1, '', '0', 0, 0, ''}
@@ -3207,38 +3591,47 @@ local function change_counter(use, step)
   if before then
     return before
   end
-  local code = step(object, member, count)
+  local code = step(object, who, count)
   local reply = {
     code, -1, object.epoch, object.state.cycle, text(counter(object)), text(number(object, 'anonymous')),
     object.state.phase,
   }
   if code ~= 'below' then
     remember(object, request, table.concat(reply, ' '))
-    tell_progress(object, counter(object), number(object, 'added'))
+    tell_progress(object, progress(object))
   end
   finish(object)
   return reply
 end
 do
 operation('waitgroup_define', GROWS, function()
-  return define(latch(), ARGV[1], {labels = ARGV[2], keyttl = keys.ttl_argument(3)}, WAITGROUP)
+  local spec = {labels = ARGV[2], keyttl = keys.ttl_argument(3), onfailure = ARGV[4] or ''}
+  return define(latch(), ARGV[1], spec, WAITGROUP)
 end)
 end
 do
-local function add(object, member, count)
+local function is_done(object, who)
+  return call('ZSCORE', object.finished, who.uid)
+    or object.state.phase ~= 'Done' and notes.get(object, 'counted', who.id)
+end
+local function add(object, who, count)
+  local member = who.id
   if member == '' then
     change(object, 'anonymous', text(number(object, 'anonymous') + count))
-  elseif call('ZSCORE', object.members, member) or call('ZSCORE', object.finished, member) then
+  elseif call('ZSCORE', object.members, member) or is_done(object, who) then
     return repeated(object)
   else
     call('ZADD', object.members, text(NOW), member)
-    note_name(object, member, ARGV[4])
+    note_name(object, member, who.name)
   end
   change(object, 'added', text(number(object, 'added') + count))
-  if object.state.phase ~= 'Waiting' then
+  if object.state.phase == 'Idle' or object.state.phase == 'Done' then
     begin_round(object)
   end
-  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), ARGV[4])
+  if member == '' and who.pool ~= '' then
+    notes.add(object, 'added', who.attempt, count)
+  end
+  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), who.name)
   return 'added'
 end
 operation('waitgroup_add', GROWS, function()
@@ -3246,32 +3639,56 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local function take_off(object, member, count)
-  if member ~= '' and call('ZSCORE', object.finished, member) then
-    return repeated(object)
-  elseif member ~= '' and call('ZREM', object.members, member) == 1 then
-    return 'finished'
-  end
+local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
-  if left < 0 then
-    return 'below'
+  if left >= 0 then
+    change(object, 'anonymous', text(left))
   end
-  change(object, 'anonymous', text(left))
-  return 'finished'
+  return left >= 0
 end
-local function finish_members(object, member, count)
-  local code = take_off(object, member, count)
-  if code == 'finished' then
-    if member ~= '' then
-      call('ZADD', object.finished, text(NOW), member)
-    end
-    local name = known_as(object, member, ARGV[4])
-    record(object, 'finished', member, '', text(count), 'counter=' .. text(counter(object)), name)
-    if counter(object) == 0 then
-      end_round(object)
-    end
+local function finish_unnamed(object, who, count)
+  if who.pool == '' then
+    return take_unnamed(object, count) and count or nil
   end
-  return code
+  local own = math.min(count, notes.count(object, 'added', who.attempt))
+  local new = participants.beyond(object, who, count - own)
+  if not take_unnamed(object, own + new) then
+    return nil
+  end
+  notes.add(object, 'added', who.attempt, -own)
+  participants.tally(object, who, count - own, new)
+  return own + new
+end
+local function finish_named(object, who)
+  local is_member = call('ZREM', object.members, who.id, who.uid) > 0
+  local at = tonumber(call('ZSCORE', object.finished, who.uid) or '') or math.huge
+  if not is_member and (at <= number(object, 'done') or notes.last(object, 'tried', who.uid)) then
+    return 0
+  end
+  local is_new = is_member or participants.is_new(object, object.finished, who)
+  if is_new and not is_member and not take_unnamed(object, 1) then
+    return nil
+  end
+  participants.note(object, who, is_new)
+  if is_new then
+    call('ZADD', object.finished, text(NOW), participants.unused(object.finished, who.uid))
+    note_name(object, who.uid, who.name)
+  end
+  return is_new and 1 or 0
+end
+local function finish_members(object, who, count)
+  local done = (who.id == '' and finish_unnamed or finish_named)(object, who, count)
+  if not done then
+    return 'below'
+  elseif done == 0 then
+    return repeated(object)
+  end
+  local name = coming.name(object, who.id, who.name)
+  record(object, 'finished', who.id, '', text(done), 'counter=' .. text(counter(object)), name)
+  if counter(object) == 0 and object.state.phase ~= 'Failed' then
+    end_round(object)
+  end
+  return 'finished'
 end
 operation('waitgroup_done', FREES, function()
   return change_counter(USES, finish_members)
@@ -3291,13 +3708,17 @@ operation('waitgroup_wait', GROWS, function()
   if phase == 'Done' or number(object, 'lastcycle') >= wanted or (phase == 'Idle' and allow_idle) then
     code = 'open'
     unregister(object, request)
+  elseif phase == 'Failed' then
+    code = 'failed'
   else
     register(object, request)
   end
-  tell_progress(object, counter(object), number(object, 'added'))
+  local left, added, trouble = progress(object)
+  tell_progress(object, left, added, trouble)
   finish(object)
   local open_ms = code == 'open' and open_for(object, 'done') or -1
-  return {code, -1, object.epoch, wanted, counter(object), number(object, 'added'), open_ms, phase}
+  local reason = code == 'failed' and object.state.reason or trouble or ''
+  return {code, -1, object.epoch, wanted, left, added, open_ms, reason}
 end)
 end
 do
@@ -3311,7 +3732,9 @@ operation('waitgroup_read', FREES, function()
     'read', -1, text(NOW), counter(object), waiting(object), call('ZCARD', object.members),
     call('ZCARD', object.finished),
   }
-  return snapshot(object, head, object.members, limit, waiters_limit, object.finished)
+  local reply = snapshot(object, head, object.members, limit, waiters_limit, object.finished)
+  append_named(reply, object, object.finished, limit)
+  return reply
 end)
 end
 do
@@ -3322,28 +3745,36 @@ end
 do
 local function read_arguments()
   local lost = {
-    spec = {owner = ARGV[1], labels = ARGV[2], keyttl = keys.ttl_argument(3)}, epoch = text(whole(5, 'epoch', 0)),
-    created = text(whole(6, 'created', 0)), round = whole(7, 'round', 1), added = whole(8, 'added', 0),
-    anonymous = whole(9, 'anonymous', 0), done = whole(10, 'done', 0), members = {},
+    spec = {owner = ARGV[1], labels = ARGV[2], keyttl = keys.ttl_argument(3), onfailure = ARGV[4]},
+    epoch = text(whole(6, 'epoch', 0)), created = text(whole(7, 'created', 0)), round = whole(8, 'round', 1),
+    added = whole(9, 'added', 0), anonymous = whole(10, 'anonymous', 0), done = whole(11, 'done', 0),
+    failed = whole(12, 'failed', 0), reason = ARGV[13], reopened = whole(14, 'reopened', 0),
+    open = whole(15, 'open', 0), members = {},
   }
-  for i = 11, #ARGV, 3 do
+  for i = 16, #ARGV, 3 do
     lost.members[#lost.members + 1] = {id = ARGV[i], at = text(whole(i + 1, 'at_ms', 0)), name = ARGV[i + 2] or ''}
   end
   return lost
 end
 local function revive(object, lost)
-  revive_latch(object, lost.spec, begin_epoch, lost.epoch, lost.created, ARGV[4])
-  for _, member in ipairs(lost.members) do
-    call('ZADD', object.members, member.at, member.id)
+  revive_latch(object, lost.spec, begin_epoch, lost.epoch, lost.created, ARGV[5])
+  for i, member in ipairs(lost.members) do
+    call('ZADD', i <= lost.open and object.members or object.finished, member.at, member.id)
     note_name(object, member.id, member.name)
   end
   change(object, 'cycle', text(lost.round))
   change(object, 'added', text(lost.added))
   change(object, 'anonymous', text(lost.anonymous))
-  local is_done = lost.added > 0 and counter(object) == 0
+  local is_done = lost.added > 0 and counter(object) == 0 and lost.failed == 0
   change(object, 'phase', lost.added == 0 and 'Idle' or is_done and 'Done' or 'Waiting')
   change(object, 'lastcycle', text(is_done and lost.round or lost.round - 1))
   change(object, 'done', lost.done > 0 and text(lost.done) or '')
+  change(object, 'reopened', lost.reopened > 0 and text(lost.reopened) or '')
+  if lost.failed > 0 then
+    change(object, 'phase', 'Failed')
+    change(object, 'failed', text(lost.failed))
+    change(object, 'reason', lost.reason)
+  end
   record(object, 'restored', '', '', text(counter(object)), 'for ' .. lost.spec.owner)
 end
 operation('waitgroup_import', GROWS, function()

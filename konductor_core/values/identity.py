@@ -36,7 +36,6 @@ __all__ = [
     "deployment_of",
     "is_shared",
     "join_key",
-    "known_as",
     "namespace",
     "new_request_id",
     "owner",
@@ -335,13 +334,6 @@ def arrival_name(env: Mapping[str, str], arrival: str) -> str:
     """Return the name under which people know the caller's own arrival: that of its Job or pod. Else return nothing."""
     is_own = arrival == env.get("KONDUCTOR_ARRIVAL_ID")
     return _first(env, "KONDUCTOR_ARRIVAL_NAME") if is_own else ""
-
-
-def known_as(arrival: str, pod: str, uid: str, job: str, index: object = None) -> str:
-    """Return the name of an arrival: the pod's for its uid, else that of its Job, with the index if it has one."""
-    if arrival == uid or not job:
-        return pod
-    return job if index in {None, ""} else f"{job}-{index}"
 
 
 def namespace(env: Mapping[str, str], context: str | None = None) -> str:

@@ -42,12 +42,9 @@ end
 local function advance(object)
   if object.epoch and deadline(object) <= NOW then
     local reason = 'timeout with ' .. text(arrived(object)) .. '/' .. text(target(object)) .. ' arrived'
-    change(object, 'phase', 'Failed')
-    change(object, 'failed', object.state.deadline)
-    change(object, 'reason', reason)
-    end_waits(object)
-    record(object, 'failed', '', '', text(arrived(object)), reason)
-    tell(object, 'failed', object.state.cycle, arrived(object), target(object), reason)
+    local trouble = coming.trouble(object, object.arrivals)
+    reason = trouble and reason .. '; ' .. trouble or reason
+    failing.fail(object, object.state.deadline, reason, arrived(object), target(object))
   end
 end
 
@@ -58,15 +55,24 @@ local function open_if_complete(object)
 end
 
 -- Sets the deadline of the current cycle. It counts from the start of the epoch, for a cyclic barrier from the first
--- arrival.
-local function set_deadline(object)
-  local timeout = number(object, 'timeout')
+-- arrival, or from a later reopening. The default `timeout` is that of the spec.
+local function set_deadline(object, timeout)
+  timeout = timeout or number(object, 'timeout')
   local start = number(object, 'created')
   if is_cyclic(object) then
     local first = call('ZRANGE', object.arrivals, 0, 0, 'WITHSCORES')
     start = tonumber(first[2] or '')
   end
+  start = start and math.max(start, number(object, 'reopened'))
   change(object, 'deadline', timeout > 0 and start and text(start + timeout) or '')
+end
+
+-- Starts the timeout of a barrier that its gang has left, once somebody waits again.
+local function resume_deadline(object)
+  if object.state.phase == 'Waiting' and not object.state.deadline then
+    change(object, 'reopened', text(NOW))
+    set_deadline(object)
+  end
 end
 
 -- Counts an id that has not arrived in the current cycle.
@@ -91,33 +97,49 @@ local function missing_names(object)
   if left < 1 or left > NAMED_MOST then
     return nil
   end
-  append_coming(names, object, object.arrivals)
-  if names[1] ~= left then
-    return nil
+  for i, each in ipairs(coming.list(object, object.arrivals)) do
+    names[i] = each.name
   end
-  for i = 1, left do
-    names[i] = names[2 * i + 1]
+  return #names == left and table.concat(names, ', ') or nil
+end
+
+-- Returns the arrivals, the target, and what waiters are told that they wait for.
+local function progress(object)
+  local count, note, trouble = arrived(object), missing_names(object), coming.trouble(object, object.arrivals)
+  if trouble then
+    note = (note or text(target(object) - count) .. ' more') .. '; ' .. trouble
   end
-  return table.concat(names, ', ', 1, left)
+  return count, target(object), note
 end
 
 local function begin_epoch(object)
-  begin_life(object, 'Waiting', {'lastcycle', 'opened', 'failed', 'reason', 'progress', 'shown', 'repeats'})
+  begin_life(object, 'Waiting', {'lastcycle', 'opened', 'failed', 'reason', 'reopened', 'progress', 'shown', 'repeats'})
   change(object, 'cycle', '1')
   set_deadline(object)
 end
 
 local BARRIER = latch_kind{
-  fields = {'expected', 'quorum', 'timeout', 'cyclic'},
+  fields = {'expected', 'quorum', 'timeout', 'cyclic', 'onfailure'},
   begin = begin_epoch,
   deadline = deadline,
   -- Arrivals of a cyclic barrier are counted differently, so a change of `cyclic` starts a new epoch.
   restarts = function(former, spec) return former.cyclic ~= spec.cyclic end,
-  settle = function(object)
-    if object.state.phase == 'Waiting' then
+  settle = function(object, former)
+    if object.state.phase == 'Waiting' and former.timeout ~= object.state.timeout then
       set_deadline(object)
     end
     open_if_complete(object)
     advance(object)
   end,
+  counted = 'arrivals',
+  advance = advance,
+  progress = progress,
+  resume = function(object, timeout)
+    set_deadline(object, timeout > 0 and timeout or nil)
+    open_if_complete(object)
+  end,
+  is_blocked = function(object, lost, living)
+    return number(object, 'expected') - lost < target(object) and arrived(object) + living < target(object)
+  end,
 }
+failing.kinds.barrier = BARRIER

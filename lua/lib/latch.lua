@@ -46,6 +46,14 @@ local function change(object, field, value)
   object.changed = true
 end
 
+local function clear_fields(object, fields)
+  for _, field in ipairs(fields) do
+    object.state[field] = nil
+    object.fields[field] = nil
+    call('HDEL', object.meta, field)
+  end
+end
+
 -- Starts a new epoch. Only replies to requests that may be repeated survive. `fields` are cleared.
 local function begin_life(object, phase, fields)
   for _, part in ipairs(object.parts) do
@@ -55,11 +63,7 @@ local function begin_life(object, phase, fields)
   change(object, 'epoch', object.epoch)
   change(object, 'created', text(NOW))
   change(object, 'phase', phase)
-  for _, field in ipairs(fields) do
-    object.state[field] = nil
-    object.fields[field] = nil
-    call('HDEL', object.meta, field)
-  end
+  clear_fields(object, fields)
   if object.keyed and not object.parent then
     keys.end_all(object)
   end

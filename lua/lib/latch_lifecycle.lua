@@ -5,7 +5,7 @@ local function differs(object, spec)
     return true
   end
   for field, value in pairs(spec) do
-    if object.state[field] ~= value then
+    if (object.state[field] or '') ~= value then
       return true
     end
   end

@@ -12,6 +12,7 @@ end
 
 local function begin_epoch(object)
   begin_life(object, 'Idle', {'lastcycle', 'anonymous', 'added', 'done', 'progress', 'shown', 'repeats'})
+  clear_fields(object, {'failed', 'reason', 'reopened'})
   change(object, 'cycle', '1')
 end
 
@@ -38,17 +39,34 @@ local function end_round(object)
   tell(object, 'open', cycle, 0, number(object, 'added'))
 end
 
+-- Returns the members that are left, those that were added, and a sentence on one that has failed.
+local function progress(object)
+  return counter(object), number(object, 'added'), coming.trouble(object, object.finished)
+end
+
 local WAITGROUP = latch_kind{
-  fields = {},
+  fields = {'onfailure'},
   begin = begin_epoch,
   deadline = deadline,
   restarts = function() return false end,
   settle = function() end,
+  counted = 'finished',
+  advance = function() end,
+  progress = progress,
+  resume = function(object)
+    if number(object, 'added') == 0 then
+      change(object, 'phase', 'Idle')
+    elseif counter(object) == 0 then
+      end_round(object)
+    end
+  end,
+  is_blocked = function(object, lost, living) return lost > 0 and living < counter(object) end,
 }
+failing.kinds.waitgroup = WAITGROUP
 
 -- Changes the counter by `step`, which returns a code. Returns the reply, which a retry gets too, but for a refusal.
 local function change_counter(use, step)
-  local request, member, count = ARGV[1], ARGV[2], whole(3, 'count', 1)
+  local request, who, count = ARGV[1], participants.of(ARGV[2], 4), whole(3, 'count', 1)
   local object = latch_for(use, WAITGROUP)
   if not object.epoch then
     return {ABSENT, -1, '', '0', 0, 0, ''}
@@ -57,14 +75,14 @@ local function change_counter(use, step)
   if before then
     return before
   end
-  local code = step(object, member, count)
+  local code = step(object, who, count)
   local reply = {
     code, -1, object.epoch, object.state.cycle, text(counter(object)), text(number(object, 'anonymous')),
     object.state.phase,
   }
   if code ~= BELOW then
     remember(object, request, table.concat(reply, ' '))
-    tell_progress(object, counter(object), number(object, 'added'))
+    tell_progress(object, progress(object))
   end
   finish(object)
   return reply

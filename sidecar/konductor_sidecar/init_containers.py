@@ -112,7 +112,7 @@ def arrive_at(target: ObjectRef) -> None:
     with Konductor(settings=settings) as k:
         handle = _handle(k, target)
         ref = handle.resolve()
-        arrive = handle.arrive if target.kind == Kind.BARRIER else handle.done
+        arrive = partial(handle.arrive, gang=True) if target.kind == Kind.BARRIER else handle.done
         with Waiting(ref.id) as progress:
             arrived = arrive(arrival, on_progress=progress)
     shown = arrival_name(os.environ, arrival) or arrival

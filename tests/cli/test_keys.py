@@ -115,5 +115,5 @@ def test_a_wait_at_a_barrier_that_opened_yesterday_says_so(cli: Cli) -> None:
     assert "hint: it opened 22h ago" in done.err
 
 
-def _set(meta: str, moment: int):  # type: ignore[no-untyped-def]  # noqa: ANN202 - a flow
+def _set(meta: str, moment: int):  # type: ignore[no-untyped-def]
     yield Command(("HSET", meta, "opened", moment))

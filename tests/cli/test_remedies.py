@@ -91,13 +91,13 @@ def test_a_pod_that_was_arrived_for_in_a_deadlock_does_not_count_again_at_its_en
     assert night.status().arrived == 1
 
 
-def test_the_hint_of_a_failed_run_resets_that_run_only(cli: Cli) -> None:
+def test_the_hint_of_a_failed_run_reopens_that_run_only(cli: Cli) -> None:
     cli.k.barrier("extracted").define(1, keyed=True, timeout="1s")
     cli.k.barrier("extracted", key="tonight").arrive("orders")
     assert "has failed" in cli("barrier", "wait", f"extracted/{WRITTEN}").err
     hint = cli("barrier", "arrive", f"extracted/{WRITTEN}", "orders").err.partition("hint: ")[2]
     assert cli.shell(hint).code == 0, hint
-    assert hint == f"koncli barrier reset extracted/{WRITTEN}\n"
+    assert hint == f"koncli barrier reopen extracted/{WRITTEN}\n"
     assert cli.k.barrier("extracted", key="tonight").status().arrived == 1
 
 

@@ -25,6 +25,7 @@ NAMESPACES: Final = kmock.resource("", "v1", "the-namespaces")
 """Under another name, since kmock takes `namespaces` in a path for the beginning of one."""
 EVENTS: Final = kmock.resource("", "v1", "events")
 SECRETS: Final = kmock.resource("", "v1", "secrets")
+CONFIG_MAPS: Final = kmock.resource("", "v1", "configmaps")
 POLICIES: Final = kmock.resource("networking.k8s.io", "v1", "networkpolicies")
 JOBS: Final = kmock.resource("batch", "v1", "jobs")
 DEPLOYMENTS: Final = kmock.resource("apps", "v1", "deployments")
@@ -64,6 +65,7 @@ class Api(kmock.KubernetesEmulator):
             (kmock.resource("", "v1", "namespaces"), "Namespace", False),
             (EVENTS, "Event", True),
             (SECRETS, "Secret", True),
+            (CONFIG_MAPS, "ConfigMap", True),
             (POLICIES, "NetworkPolicy", True),
             (JOBS, "Job", True),
             (DEPLOYMENTS, "Deployment", True),

@@ -128,7 +128,7 @@ async def test_retries_share_one_arrival_id(any_server: Server) -> None:
                 metadata["annotations"][INDEX] = index
             uids[name] = await pods.new(stage, name, metadata=metadata)
             await pods.end(stage, name)
-        ids = {f"{indexed['uid']}/0", f"{indexed['uid']}/1", single["uid"], uids["s0"], uids["s1"], uids["queued"]}
+        ids = {"j3/0", "j3/1", "j1", uids["s0"], uids["s1"], uids["queued"]}
         await arrived(stage, *ids)
 
 
@@ -141,11 +141,11 @@ async def test_another_controller_counts_no_pod_twice(any_server: Server) -> Non
         async with stage.controller():
             await pods.new(stage, "p", metadata=metadata)
             await pods.end(stage, "p", finished=await server_time(stage))
-            await arrived(stage, owner["uid"])
+            await arrived(stage, "j")
             await eventually(lambda: cycles(stage), "a cycle has opened")
         async with stage.controller() as controller:
             await quiet(stage, controller)
-            assert await arrivals(stage) == [owner["uid"]]
+            assert await arrivals(stage) == ["j"]
             status = await stage.konductor.barrier("rounds").status()
             assert (status.last_opened_cycle, status.arrived) == (1, 0)
 
@@ -233,7 +233,7 @@ async def test_an_arrival_that_cannot_count_is_reported_on_the_pod(any_server: S
 async def test_a_barrier_that_does_not_exist_is_reported_on_the_pod(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("konductor_core.controller.arrivals.RETRY", 0.1)
+    monkeypatch.setattr("konductor_core.controller.arrivals.counting.RETRY", 0.1)
     async with Stage(any_server.url) as stage, stage.controller():
         await pods.new(stage, "p", metadata=arriving())
         await pods.end(stage, "p")

@@ -33,7 +33,6 @@ def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, seconds in (("INTERVAL", 0.2), ("LONG", 0.5), ("LONG_IF_UNDEFINED", 0.2)):
         monkeypatch.setattr(f"konductor_core.controller.long_waits.{name}", seconds)
     monkeypatch.setattr("konductor_core.controller.dependencies.REDIS_INTERVAL", 0.2)
-    monkeypatch.setattr("konductor_core.controller.failed_arrivals.RECHECK", 0.2)
 
 
 PAGE = (Path(__file__).parents[2] / "docs/incidents.md").read_text(encoding="utf-8")

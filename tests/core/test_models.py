@@ -110,13 +110,13 @@ def test_null_counts_as_absent_and_zero_needs_no_unit() -> None:
         (
             Kind.BARRIER,
             {"zz": 5},
-            "spec has the unknown field 'zz': known are expected, quorum, timeout, cyclic, keyed, keyTTL",
+            "spec has the unknown field 'zz': known are expected, quorum, timeout, cyclic, keyed, keyTTL, onFailure",
         ),
         (Kind.WAITGROUP, {"ttl": "1h"}, "spec has the unknown field 'ttl': did you mean keyTTL?"),
         (
             Kind.BARRIER,
             {5: 5},
-            "spec has the unknown field 5: known are expected, quorum, timeout, cyclic, keyed, keyTTL",
+            "spec has the unknown field 5: known are expected, quorum, timeout, cyclic, keyed, keyTTL, onFailure",
         ),
         (Kind.BARRIER, {"expected": "5"}, "spec.expected '5' is text: write the number without quotes"),
         (Kind.BARRIER, {"expected": "x"}, "spec.expected 'x' is not a whole number: use one from 1 to 1000000"),

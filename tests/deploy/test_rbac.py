@@ -74,7 +74,7 @@ def test_the_webhook_is_granted_exactly_what_its_code_does() -> None:
 
 def test_of_secrets_and_configurations_the_webhook_reaches_only_its_own() -> None:
     for rule, where, name in granted(base(), WEBHOOK):
-        assert where == (NAMESPACE if rule.resource == "secrets" else "")
+        assert where == (NAMESPACE if rule.resource in {"secrets", "configmaps"} else "")
         assert name == ("" if rule.verb == "create" or rule in konductor_webhook.cluster.READ_RULES else WEBHOOK)
 
 

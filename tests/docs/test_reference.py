@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 RUN_ELSEWHERE = "koncli local run examples/etl-pipeline"
 """Command that `make demo` of the README runs."""
 
+IN_A_CLUSTER = "koncli rerun "
+"""Commands that tests/e2e/test_bad_night.py runs."""
+
 SURROUNDINGS = {
     "jobs.yaml": """
 apiVersion: batch/v1
@@ -61,7 +64,7 @@ def examples() -> dict[str, list[str]]:
     shown = [command.text for block in blocks("docs/cli.md") for command in block.commands()]
     found: dict[str, list[str]] = {}
     for text in shown:
-        if "[OPTIONS]" not in text and text != RUN_ELSEWHERE:
+        if "[OPTIONS]" not in text and text != RUN_ELSEWHERE and not text.startswith(IN_A_CLUSTER):
             found.setdefault(text.split()[1], []).append(text)
     return found
 
@@ -113,7 +116,9 @@ def _prepare(k: Konductor, example: str) -> None:
     _prepare_gates(k, example, labels)
     for name in ("extract-complete", "my-barrier"):
         k.barrier(name).define(expected=1, labels=labels)
-        k.barrier(name).arrive("a")
+        k.barrier(name).reset()
+        if " barrier fail " not in example:
+            k.barrier(name).arrive("a")
     for name in ("schema-migration", "my-once"):
         once = k.once(name)
         once.define(ttl="1m", labels=labels)

@@ -32,9 +32,7 @@ def test_describe_names_the_failed_job_that_a_barrier_waits_for(namespace: Names
         timeout=PATIENCE,
         interval=1,
     )
-    assert "because extract-products has failed: 1 of 2 have arrived" in namespace(
-        "describe", "barrier/extract-complete"
-    )
+    assert "because extract-products has failed: container " in namespace("describe", "barrier/extract-complete")
 
 
 def test_a_namespace_with_narrow_limits_takes_pods_with_annotations(namespace: Namespace) -> None:

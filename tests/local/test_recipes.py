@@ -66,8 +66,10 @@ def test_the_pod_of_the_airflow_task_runs_and_its_start_may_take_as_long_as_its_
     assert task["startup_timeout_seconds"] * SECOND > sum(to_ms(wait, what="timeout") for wait in waits)
     load = bare_pod("load", "echo loaded")
     load["metadata"]["annotations"] = annotations
+    load["metadata"]["labels"] = {"dag_id": "sales", "task_id": task["task_id"]}
     done = local.run(
         konductor("Barrier", "extract-complete", expected=1),
+        konductor("Barrier", "load-complete", expected=1),
         konductor("Semaphore", "warehouse", permits=1),
         annotated(job("extract", "true"), arrive_barrier="extract-complete"),
         load,

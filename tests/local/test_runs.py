@@ -51,6 +51,7 @@ def test_containers_inherit_only_path_home_lang_and_term(local: Local) -> None:
     assert set(result.said()[0].split()) - {"PWD", "OLDPWD", "_", "SHLVL"} == {
         *("HOME", "HOSTNAME", "KUBECONFIG", "LANG", "PATH"),
         *(
+            "KONDUCTOR_ARRIVAL_ATTEMPT",
             "KONDUCTOR_ARRIVAL_ID",
             "KONDUCTOR_ARRIVAL_NAME",
             "KONDUCTOR_CONFIG",

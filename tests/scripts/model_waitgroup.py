@@ -70,7 +70,7 @@ class WaitGroupModel:
     def done(self, request: str, member: str, count: int) -> Answer:
         return self._once(request, lambda life: self._done(life, member, count))
 
-    def _once(self, request: str, act) -> Answer:  # type: ignore[no-untyped-def]  # noqa: ANN001 - of the life
+    def _once(self, request: str, act) -> Answer:  # type: ignore[no-untyped-def]
         if self.life is None:
             return ("absent", 0, 0, "")
         if request in self.did and self.did[request][1] > self.now:

@@ -134,6 +134,15 @@ def test_members_of_a_wait_group_are_added_and_done(pod: Pod, api: Api) -> None:
     assert api.get("/v1/waitgroups/w").document["phase"] == "Done"
 
 
+@pytest.mark.parametrize("kind, phase, options", [("barrier", "Waiting", {"timeout": "2h"}), ("waitgroup", "Idle", {})])
+def test_an_object_is_failed_and_reopened(pod, api, kind, phase, options):
+    pod.k.barrier("x").define(1)
+    pod.k.waitgroup("x").define()
+    assert api.post(f"/v1/{kind}s/x/fail", reason="no export").document["reason"] == "no export"
+    assert api.post(f"/v1/{kind}s/x/wait").code == f"{kind}-failed"
+    assert api.post(f"/v1/{kind}s/x/reopen", **options).document["phase"] == phase
+
+
 def test_a_gate_is_opened_closed_and_waited_for(pod: Pod, api: Api) -> None:
     pod.k.gate("g").define(["job/migrate"])
     assert api.post("/v1/gates/g/wait", timeout="50ms").code == "timeout"

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.flows.steps import Call
-from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.flows import upkeep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.ui.serving import deadlock, hold, listen, queue
@@ -37,7 +36,7 @@ def build(k: Konductor) -> None:
     for pod in ("customers-x7k2p", "orders-qn4vd", "products-b9w5t", "inventory-j2m8r"):
         k.barrier("extract-complete").arrive(f"extract-{pod}")
     keys = ObjectKeys(k.namespace, Kind.BARRIER, "extract-complete")
-    k.driver.call(Call(FUNCTIONS["latch_expect"], keys.meta, ("3f1c2f9e-0d6b-4c55-9a51-7e2f6b1d8c40", LATE)))
+    k.driver.run(upkeep.expect(keys, {"3f1c2f9e-0d6b-4c55-9a51-7e2f6b1d8c40": LATE}))
     listen(k, "extract-complete", "transform-customers-8fj2k", "transform-products-l4n7r", "transform-activity-c9b3x")
     k.barrier("transform-complete").define(3, timeout="1h", labels={"stage": "transform"})
     k.semaphore("load-concurrency").define(2, ttl="30m", labels={"stage": "load"})

@@ -23,7 +23,9 @@ def test_only_pods_that_ask_for_something_are_refused_while_the_webhook_is_away(
     policies = {name: each["failurePolicy"] for name, each in WEBHOOKS.items()}
     assert policies == {
         "pods": "Fail",
-        **dict.fromkeys(("environment", "templates", "cronjobs", "barepods", "objects"), "Ignore"),
+        **dict.fromkeys(
+            ("environment", "templates", "cronjobs", "barepods", "objects", "endedpods", "endedjobs"), "Ignore"
+        ),
     }
     assert "annotations.exists" in WEBHOOKS["pods"]["matchConditions"][0]["expression"]
 
@@ -45,7 +47,7 @@ def test_every_webhook_keeps_out_of_its_own_namespace_and_the_systems_and_those_
         "values": ["konductor-system", "kube-system"],
     }
     assert out == {"key": "konductor.io/enabled", "operator": "NotIn", "values": ["false"]}
-    assert webhook["sideEffects"] == "None"
+    assert webhook["sideEffects"] == ("NoneOnDryRun" if name.startswith("ended") else "None")
     assert webhook["timeoutSeconds"] <= 10
     assert "caBundle" not in webhook["clientConfig"]
 

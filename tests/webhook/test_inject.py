@@ -29,7 +29,12 @@ IDENTITY = {
     "KONDUCTOR_POD_UID": "metadata.uid",
     "KONDUCTOR_NODE_NAME": "spec.nodeName",
 }
-ARRIVAL = {"KONDUCTOR_ARRIVAL_NAME": "metadata.name", "KONDUCTOR_ARRIVAL_ID": "metadata.uid"}
+WORK = "metadata.annotations['arrival.konductor.io/work']"
+ARRIVAL = {
+    "KONDUCTOR_ARRIVAL_NAME": "metadata.name",
+    "KONDUCTOR_ARRIVAL_ATTEMPT": "metadata.uid",
+    "KONDUCTOR_ARRIVAL_ID": WORK,
+}
 FILES = {"name": "konductor-files", "mountPath": "/var/run/konductor-connection", "readOnly": True}
 """The mount of the connection's Secret, which is updated while the variables stay."""
 ENVIRONMENT = {**CONNECTION, **IDENTITY, **ARRIVAL}
@@ -224,7 +229,11 @@ def test_a_pod_without_annotations_gets_the_variables_in_all_containers_and_the_
         assert env(named(dict(injection.pod), name)) == ENVIRONMENT
         assert named(dict(injection.pod), name)["volumeMounts"] == [FILES]
     assert injection.warnings == ()
-    assert injection.pod["metadata"] == {**sent["metadata"], "labels": {COORDINATED_LABEL: "true"}}
+    assert injection.pod["metadata"] == {
+        **sent["metadata"],
+        "labels": {COORDINATED_LABEL: "true"},
+        "annotations": {"arrival.konductor.io/work": "load-1"},
+    }
     assert injection.pod["spec"].keys() - sent["spec"].keys() == {"volumes"}
 
 
@@ -277,7 +286,7 @@ def test_a_run_is_written_into_the_pod_and_reaches_all_its_containers() -> None:
     sent = pod({"run": "night $(label:night)"}, initContainers=[container("own")])
     sent["metadata"]["labels"] = {"night": "7"}
     found = dict(admitted(sent).pod)
-    assert found["metadata"]["annotations"] == {"konductor.io/run": "night 7"}
+    assert found["metadata"]["annotations"] == {"konductor.io/run": "night 7", "arrival.konductor.io/work": "load-1"}
     for name in ("own", "app"):
         assert env(named(found, name))["KONDUCTOR_RUN"] == "metadata.annotations['konductor.io/run']"
 
@@ -321,7 +330,8 @@ def test_the_mirror_of_a_static_pod_stays_as_it_is_because_nothing_in_it_runs() 
             {},
             {
                 "KONDUCTOR_ARRIVAL_NAME": "metadata.labels['batch.kubernetes.io/job-name']",
-                "KONDUCTOR_ARRIVAL_ID": "metadata.labels['batch.kubernetes.io/controller-uid']",
+                "KONDUCTOR_ARRIVAL_ID": WORK,
+                "KONDUCTOR_ARRIVAL_ATTEMPT": "metadata.labels['batch.kubernetes.io/controller-uid']",
             },
         ),
         (
@@ -332,7 +342,9 @@ def test_the_mirror_of_a_static_pod_stays_as_it_is_because_nothing_in_it_runs() 
                 "KONDUCTOR_JOB_NAME": "metadata.labels['batch.kubernetes.io/job-name']",
                 "KONDUCTOR_JOB_INDEX": f"metadata.annotations['{INDEX}']",
                 "KONDUCTOR_ARRIVAL_NAME": "$(KONDUCTOR_JOB_NAME)-$(KONDUCTOR_JOB_INDEX)",
-                "KONDUCTOR_ARRIVAL_ID": "$(KONDUCTOR_JOB_UID)/$(KONDUCTOR_JOB_INDEX)",
+                "KONDUCTOR_JOB_WORK": WORK,
+                "KONDUCTOR_ARRIVAL_ID": "$(KONDUCTOR_JOB_WORK)/$(KONDUCTOR_JOB_INDEX)",
+                "KONDUCTOR_ARRIVAL_ATTEMPT": "$(KONDUCTOR_JOB_UID)/$(KONDUCTOR_JOB_INDEX)",
             },
         ),
     ],
@@ -350,7 +362,7 @@ def test_the_pods_of_a_job_arrive_as_one_and_those_of_an_indexed_job_as_one_for_
 
 @pytest.mark.parametrize(
     "completions,field",
-    [(1, "metadata.labels['batch.kubernetes.io/controller-uid']"), (3, "metadata.uid"), (0, "metadata.uid")],
+    [(1, WORK), (3, "metadata.uid"), (0, "metadata.uid")],
 )
 def test_the_pods_of_a_job_of_several_completions_arrive_each_for_itself(completions: int, field: str) -> None:
     sent = pod({"wait-barrier": "a"})

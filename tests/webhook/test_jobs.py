@@ -76,11 +76,10 @@ async def test_a_namesake_and_a_job_that_is_gone_say_nothing() -> None:
         assert (await jobs.of("etl", made_by("gone"))).completions is None
 
 
-async def test_the_api_is_not_asked_about_pods_without_a_job_or_with_an_index() -> None:
+async def test_the_api_is_not_asked_about_pods_without_a_job() -> None:
     async with cluster_of(api_with({"completions": 3})) as cluster:
         jobs = Jobs(cluster)
         assert (await jobs.of("etl", pod())).completions is None
-        assert (await jobs.of("etl", made_by(**{INDEX: "0"}))).completions is None
 
 
 async def test_a_name_that_is_a_path_leads_nowhere_else() -> None:

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from konductor_webhook.containers import Defaults
+    from konductor_webhook.deletions import Deletions
     from konductor_webhook.lookups import Gates, Jobs
     from konductor_webhook.references import NamespaceLimits, Objects
     from konductor_webhook.review import Request
@@ -89,7 +90,7 @@ class Server:
 
     `jobs` looks up the Jobs of pods, `gates` searches for dependency cycles, `namespaces` returns a namespace by its
     name, `limits` has the limits of namespaces, and `objects` looks up what templates name. Without one of them, its
-    check is left out.
+    check is left out. `deletions` writes tombstones.
     """
 
     defaults: Defaults
@@ -99,6 +100,7 @@ class Server:
     namespaces: Namespaces | None = None
     limits: NamespaceLimits | None = None
     objects: Objects | None = None
+    deletions: Deletions | None = None
     stall_s: float = 300.0
     state: Literal["no certificate yet", "ok", "ending"] = "no certificate yet"
     metrics: Metrics = field(default_factory=Metrics)
@@ -160,6 +162,8 @@ class Server:
         return replace(self.defaults, limits=await self.limits.of(request.namespace))
 
     async def _validate(self, request: Request) -> Verdict:
+        if self.deletions is not None:
+            await self.deletions.record(request)
         verdict = validate(request, await self._defaults_in(request))
         if self.objects is not None and verdict.refusal is None and request.kind in TEMPLATES:
             return await self._with_references(self.objects, request, verdict)
@@ -181,7 +185,7 @@ class Server:
 
     async def _defaults_in(self, request: Request) -> Defaults:
         """Return the defaults for a template, with the metadata of its namespace if the API provides it."""
-        if request.kind not in TEMPLATES:
+        if request.kind not in TEMPLATES or request.operation == "DELETE":
             return self.defaults
         defaults = await self._with_limits(request)
         if self.namespaces is None:

@@ -22,8 +22,12 @@ REVIEW_TIMEOUT: Final = 2.0
 
 _CONFIGURATIONS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 
-READ_RULES: Final = rules("get", "Job", "CronJob", "Namespace", *SPECS) | rules("list", "LimitRange", "ResourceQuota")
-"""Permissions that RBAC must always grant."""
+READ_RULES: Final = (
+    rules("get", "Pod", "Job", "CronJob", "Namespace", *SPECS)
+    | rules("list", "Job", "LimitRange", "ResourceQuota")
+    | rules("create", "ConfigMap")
+)
+"""Permissions that RBAC must always grant. The ConfigMaps are tombstones, in its own namespace."""
 
 RULES: Final = READ_RULES | rules("get create patch", "Secret") | rules("get patch", *_CONFIGURATIONS)
 """Permissions of a webhook that creates its certificate; the Secret is in its own namespace."""
@@ -49,12 +53,19 @@ class Cluster:
         """Return a Job, or None if it does not exist."""
         return await self.api.get(ObjectRef("Job", namespace, name), within=REVIEW_TIMEOUT)
 
+    async def jobs(self, namespace: str) -> list[dict[str, Any]]:
+        """Return the metadata of a namespace's Jobs."""
+        found, _ = await self.api.snapshot(
+            Scope("Job", namespace), lambda job: {**job["metadata"], "managedFields": ()}
+        )
+        return list(found)
+
     async def cron_job(self, namespace: str, name: str) -> dict[str, Any] | None:
         """Return a CronJob, or None if it does not exist."""
         return await self.api.get(ObjectRef("CronJob", namespace, name), within=REVIEW_TIMEOUT)
 
     async def object(self, ref: ObjectRef) -> dict[str, Any] | None:
-        """Return one of Konductor's objects, or None if it does not exist."""
+        """Return an object, or None if it does not exist."""
         return await self.api.get(ref, within=REVIEW_TIMEOUT)
 
     async def limits(self, namespace: str) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:

@@ -1,7 +1,7 @@
 """The webhook configurations: which requests the API server sends, and what it does without an answer.
 
 Pods with annotations are refused while the webhook is down (`Fail`), all other requests are allowed (`Ignore`).
-Only creations of pods are sent, so that the webhook cannot block their deletion.
+Deletions of ended pods and Jobs are sent for their tombstones, and are never refused.
 """
 
 from __future__ import annotations
@@ -9,8 +9,18 @@ from __future__ import annotations
 from typing import Any, Final
 
 from konductor_core.models.registry import SPECS
-from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, PREFIX, RESEMBLING, WEBHOOK, Annotation
+from konductor_core.pods.annotations import (
+    ARRIVES,
+    COORDINATED_LABEL,
+    ENABLED_LABEL,
+    PREFIX,
+    RESEMBLING,
+    WEBHOOK,
+    WORK,
+    Annotation,
+)
 from konductor_core.values.identity import GROUP, VERSION
+from konductor_webhook.copies import MARKS
 from konductor_webhook.objects import IN_USE
 
 __all__ = ["MUTATE", "SERVICE_PORT", "VALIDATE", "configurations"]
@@ -45,6 +55,8 @@ def configurations(namespace: str, labels: dict[str, str] | None = None) -> tupl
                 _templates(namespace, "cronjobs", "spec.jobTemplate.spec.template", [("batch", "cronjobs")]),
                 _bare_pods(namespace),
                 _objects(namespace),
+                _ended_pods(namespace),
+                _ended_jobs(namespace),
             ],
             labels,
         ),
@@ -57,11 +69,14 @@ def _configuration(kind: str, webhooks: list[Json], labels: dict[str, str] | Non
 
 
 def _pods(namespace: str) -> Json:
-    """Pods with annotations: refused while the webhook is down."""
+    """Pods with annotations, and copies of injected pods: refused while the webhook is down."""
+    marked = " && ".join(f"c.env.exists(v, v.name == '{name}')" for name in MARKS)
+    is_bare = "!has(object.metadata.ownerReferences) && type(object.spec.containers) == list"
+    copied = f"{is_bare} && object.spec.containers.exists(c, has(c.env) && {marked})"
     return {
         **_webhook(namespace, "pods", MUTATE, "Fail"),
         "rules": [_rule("", VERSION, ["CREATE"], "pods")],
-        "matchConditions": [{"name": "annotated", "expression": _annotated("object.metadata")}],
+        "matchConditions": [{"name": "annotated", "expression": f"({_annotated('object.metadata')}) || ({copied})"}],
         "reinvocationPolicy": "IfNeeded",
         "timeoutSeconds": 10,
     }
@@ -108,7 +123,9 @@ def _bare_pods(namespace: str) -> Json:
     Their correct annotations were checked when the pod was changed, and the label is the webhook's own.
     """
     metadata = "object.metadata"
-    meant = _meant(metadata, annotations=f"!k.startsWith('{PREFIX}')", labels=f"k != '{COORDINATED_LABEL}'")
+    meant = _meant(
+        metadata, annotations=f"!k.startsWith('{PREFIX}') && k != '{WORK}'", labels=f"k != '{COORDINATED_LABEL}'"
+    )
     return {
         **_webhook(namespace, "barepods", VALIDATE, "Ignore"),
         "rules": [_rule("", VERSION, ["CREATE"], "pods")],
@@ -127,6 +144,33 @@ def _objects(namespace: str) -> Json:
         **_webhook(namespace, "objects", VALIDATE, "Ignore"),
         "rules": [_rule(GROUP, VERSION, ["CREATE", "UPDATE", "DELETE"], *(kind.plural for kind in SPECS))],
         "matchConditions": [{"name": "used", "expression": f"request.operation != 'DELETE' || ({in_use})"}],
+    }
+
+
+def _ended_pods(namespace: str) -> Json:
+    """Deletions of injected pods that have failed, or have succeeded and arrive by their annotations."""
+    arrives = (
+        f"oldObject.metadata.?annotations.orValue({{}}).exists(k, k in {[str(each) for each in ARRIVES.values()]})"
+    )
+    phase = "oldObject.?status.?phase.orValue('')"
+    return {
+        **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || ({phase} == 'Succeeded' && {arrives})"),
+        "objectSelector": {"matchExpressions": [{"key": COORDINATED_LABEL, "operator": "Exists"}]},
+    }
+
+
+def _ended_jobs(namespace: str) -> Json:
+    """Deletions of ended Jobs whose pods have annotations."""
+    ended = "oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'])"
+    return _deletions(namespace, "batch", "jobs", f"{_annotated('oldObject.spec.template.metadata')} && {ended}")
+
+
+def _deletions(namespace: str, group: str, resource: str, expression: str) -> Json:
+    return {
+        **_webhook(namespace, f"ended{resource}", VALIDATE, "Ignore"),
+        "rules": [_rule(group, VERSION, ["DELETE"], resource)],
+        "matchConditions": [{"name": "ended", "expression": expression}],
+        "sideEffects": "NoneOnDryRun",
     }
 
 

@@ -156,6 +156,10 @@ class Builder:
         container = self._container(f"{PREFIX}keeper", "keep", *args)
         return {**container, "restartPolicy": "Always", "startupProbe": _PROBE}
 
+    def idle(self) -> dict[str, Any]:
+        """Return the container that stands in for work that is done."""
+        return self._container(f"{PREFIX}done-before", "--version")
+
     def _container(self, name: str, *args: str) -> dict[str, Any]:
         wanted, defaults = self.wanted, self.defaults
         return {

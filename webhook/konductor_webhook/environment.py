@@ -12,11 +12,16 @@ from konductor_core.pods.annotations import (
     CONNECTION_DIRECTORY,
     CONNECTION_SECRET,
     JOB_INDEX,
+    JOB_NAME,
+    JOB_UID,
     MIN_REPLICAS_KEY,
+    POOL,
     RUN_DIRECTORY,
     URL_KEY,
+    WORK,
     Annotation,
 )
+from konductor_core.values.participants import VARIABLES, participant_of
 from konductor_webhook.shapes import mapping, named, text, words
 
 if TYPE_CHECKING:
@@ -31,21 +36,12 @@ __all__ = [
     "JOB_NAME",
     "JOB_UID",
     "NO_JOB",
-    "SCHEDULED",
     "PodJob",
     "environment",
     "uses_redis",
     "with_missing",
+    "work_annotations",
 ]
-
-JOB_UID: Final = "batch.kubernetes.io/controller-uid"
-"""Label of the pods of a Job."""
-
-JOB_NAME: Final = "batch.kubernetes.io/job-name"
-"""Label of the pods of a Job."""
-
-SCHEDULED: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-"""Annotation of a Job of a CronJob: the time for which it was scheduled, with the offset of the CronJob's zone."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,11 +49,14 @@ class PodJob:
     """The Job of a pod, as far as the pod depends on it.
 
     `completions` are those of a Job without indexes: None if unknown, 0 for a work queue. `scheduled` is the time for
-    which it was scheduled, in the zone of its CronJob, or the reason why there is none.
+    which it was scheduled, in the zone of its CronJob, or the reason why there is none. `work` is the name that its
+    attempts share, if known. It `is_unread` if the API did not answer.
     """
 
     completions: int | None = None
     scheduled: datetime | str = "only pods of Jobs have a scheduled time"
+    work: str = ""
+    is_unread: bool = False
 
 
 NO_JOB: Final = PodJob()
@@ -92,41 +91,61 @@ _IDENTITY: Final = (
 """The prefix protects the app's variables: `env` overrides equal names from `envFrom` and the image."""
 
 
-def environment(metadata: Json, wanted: Coordination, completions: int | None) -> list[tuple[dict[str, Any], ...]]:
-    """Return the variables for all containers of the pod with this metadata, in groups of `with_missing`.
+def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
+    """Return the annotations that name a pod's work: that of its Job, else its own name unless that is generated.
 
-    `completions` are those of `PodJob`.
+    Without known completions, all pods of a Job share one ID. A barrier may then stay closed, but never opens early.
     """
+    labels = mapping(metadata, "labels", "metadata.")
+    if not labels.get(JOB_UID):
+        name = text(metadata, "name", "metadata.")
+        return {WORK: name} if name else {}
+    is_pool = job.completions not in {None, 1} and JOB_INDEX not in mapping(metadata, "annotations", "metadata.")
+    work = job.work or text(labels, JOB_NAME, "metadata.labels.") or text(labels, JOB_UID, "metadata.labels.")
+    return {WORK: work, **({POOL: "true"} if is_pool else {})}
+
+
+def environment(metadata: Json, wanted: Coordination) -> list[tuple[dict[str, Any], ...]]:
+    """Return the variables for all containers of a pod with its `work_annotations`, in groups of `with_missing`."""
     groups = [(variable,) for variable in _IDENTITY]
     if wanted.holder is not None:
         groups.append(({"name": "KONDUCTOR_HOLDER", "value": PLACEHOLDER.sub(r"$(KONDUCTOR_\1)", wanted.holder)},))
     if wanted.run:
         groups.append((_from_field("KONDUCTOR_RUN", f"metadata.annotations['{Annotation.RUN}']"),))
-    return [*groups, _arrival(metadata, completions)]
+    return [*groups, _arrival(metadata)]
 
 
-def _arrival(metadata: Json, completions: int | None) -> tuple[dict[str, Any], ...]:
-    """Return the variables for the arrival ID, and the name that people know it by: that of the Job or the pod.
+_FIELDS: Final = {
+    "KONDUCTOR_POD_NAME": "metadata.name",
+    "KONDUCTOR_POD_UID": "metadata.uid",
+    "KONDUCTOR_JOB_UID": f"metadata.labels['{JOB_UID}']",
+    "KONDUCTOR_JOB_NAME": f"metadata.labels['{JOB_NAME}']",
+    "KONDUCTOR_JOB_INDEX": f"metadata.annotations['{JOB_INDEX}']",
+    "KONDUCTOR_JOB_WORK": f"metadata.annotations['{WORK}']",
+    "KONDUCTOR_ARRIVAL_ID": f"metadata.annotations['{Annotation.ARRIVAL_ID}']",
+}
+"""The fields of a pod that its participant is made of, by the variables that stand for them."""
 
-    A pod that replaces a failed one has the same ID.
-    Without known completions, all pods of a Job share one ID. A barrier may then stay closed, but never opens early.
-    """
-    job_uid, job_name = f"metadata.labels['{JOB_UID}']", f"metadata.labels['{JOB_NAME}']"
-    indexed = JOB_INDEX in mapping(metadata, "annotations", "metadata.")
-    if not mapping(metadata, "labels", "metadata.").get(JOB_UID) or not (indexed or completions in {None, 1}):
-        return (
-            _from_field("KONDUCTOR_ARRIVAL_NAME", "metadata.name"),
-            _from_field("KONDUCTOR_ARRIVAL_ID", "metadata.uid"),
-        )
-    if not indexed:
-        return _from_field("KONDUCTOR_ARRIVAL_NAME", job_name), _from_field("KONDUCTOR_ARRIVAL_ID", job_uid)
-    return (
-        _from_field("KONDUCTOR_JOB_UID", job_uid),
-        _from_field("KONDUCTOR_JOB_NAME", job_name),
-        _from_field("KONDUCTOR_JOB_INDEX", f"metadata.annotations['{JOB_INDEX}']"),
-        {"name": "KONDUCTOR_ARRIVAL_NAME", "value": "$(KONDUCTOR_JOB_NAME)-$(KONDUCTOR_JOB_INDEX)"},
-        {"name": "KONDUCTOR_ARRIVAL_ID", "value": "$(KONDUCTOR_JOB_UID)/$(KONDUCTOR_JOB_INDEX)"},
+
+def _arrival(metadata: Json) -> tuple[dict[str, Any], ...]:
+    """Return the variables of the pod's participant. The kubelet fills in the values: a new pod has no uid yet."""
+    annotations = mapping(metadata, "annotations", "metadata.")
+    has_job = bool(mapping(metadata, "labels", "metadata.").get(JOB_UID))
+    is_indexed = has_job and JOB_INDEX in annotations
+    who = participant_of(
+        ("$(KONDUCTOR_POD_NAME)", "$(KONDUCTOR_POD_UID)"),
+        ("$(KONDUCTOR_JOB_NAME)", "$(KONDUCTOR_JOB_UID)") if has_job else ("", ""),
+        work="$(KONDUCTOR_JOB_WORK)" if WORK in annotations else "",
+        index="$(KONDUCTOR_JOB_INDEX)" if is_indexed else "",
+        is_pool=POOL in annotations,
+        given="$(KONDUCTOR_ARRIVAL_ID)" if Annotation.ARRIVAL_ID in annotations else "",
     )
+    found = [_from_field(name, path) for name, path in _FIELDS.items() if is_indexed and "_JOB_" in name]
+    for field, name in VARIABLES.items():
+        if value := getattr(who, field):
+            path = _FIELDS.get(value[2:-1])
+            found.append(_from_field(name, path) if path else {"name": name, "value": value})
+    return tuple(found)
 
 
 _OURS: Final = re.compile(f"kon(?:cli|ductor(?<!{re.escape(RUN_DIRECTORY)}))")

@@ -18,12 +18,24 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import COORDINATED_LABEL, SCHEDULING_GATE, Annotation
+from konductor_core.pods.annotations import (
+    COORDINATED_LABEL,
+    DONE_INDEXES,
+    JOB_INDEX,
+    POOL,
+    PREFIX,
+    SCHEDULING_GATE,
+    WORK,
+    Annotation,
+)
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import Variables
+from konductor_core.work.attempts import called
+from konductor_core.work.jobs import ranges_of
 from konductor_webhook.checks import check_pod, dns_warnings, summary, unknown_containers, user_of, warnings_about
 from konductor_webhook.containers import FILES, FILES_MOUNT, VOLUME, Builder, resources_for, token_mounts
-from konductor_webhook.environment import CONNECTION, NO_JOB, environment, uses_redis, with_missing
+from konductor_webhook.copies import as_copy
+from konductor_webhook.environment import CONNECTION, NO_JOB, environment, uses_redis, with_missing, work_annotations
 from konductor_webhook.limits import fitted
 from konductor_webhook.meshes import PROXIES, mesh_warnings
 from konductor_webhook.placement import place, with_mount, with_volume
@@ -61,21 +73,27 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
 
     Raises `InvalidInput` for unknown and malformed annotations, and for a spec that contradicts them.
     """
+    given, pod = pod, as_copy(pod)
     metadata, spec = mapping(pod, "metadata"), mapping(pod, "spec")
     count = len(items(spec, "containers", "spec.")) + len(items(spec, "initContainers", "spec."))
     if count > MAX_CONTAINERS:
         raise InvalidInput(f"the pod has {count} containers: split it into pods of at most {MAX_CONTAINERS}")
     annotations = mapping(metadata, "annotations", "metadata.")
     if _MIRROR in annotations:
-        return Injection(pod, Coordination(inject=False))
+        return Injection(given, Coordination(inject=False))
     replaced = Variables(mapping(metadata, "labels", "metadata."), annotations, job.scheduled).replaced()
     plain = _with_wait_mode(replaced, defaults, spec)
     wanted = Coordination.from_annotations(plain)
     if defaults.windows.issuperset(each.id for each in wanted.acquires):
         wanted = replace(wanted, renews=False)
     if not wanted.inject:
-        return Injection(pod, wanted)
-    variables = environment(metadata, wanted, job.completions)
+        return Injection(given, wanted)
+    if _is_done(annotations):
+        return Injection(_without_work(pod, wanted, defaults), Coordination())
+    if job.is_unread and (wanted.arrives or any(each.verb == "arrive" for each in called(spec, ""))):
+        raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
+    plain = {name: value for name, value in plain.items() if name not in {WORK, POOL}} | work_annotations(metadata, job)
+    variables = environment({**metadata, "annotations": plain}, wanted)
     connected = _with_variables(spec, wanted, variables)
     if not wanted.asks:
         warned = tuple(f"konductor: {each}" for each in unknown_containers(wanted, spec))
@@ -98,6 +116,26 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     warned = tuple(f"konductor: {each}" for each in found)
     injected = _with_volumes(_with_containers(connected, builder))
     return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(wanted)}, injected), wanted, warned)
+
+
+def _is_done(annotations: Mapping[str, str]) -> bool:
+    """Tell if `koncli rerun` has marked the pod's index as complete. A new Job cannot leave an index out."""
+    index = str(annotations.get(JOB_INDEX, ""))
+    ranges = ranges_of(str(annotations.get(DONE_INDEXES, "")))
+    return index.isdecimal() and any(first <= int(index[:10]) <= last for first, last in ranges)
+
+
+def _without_work(pod: Json, wanted: Coordination, defaults: Defaults) -> Json:
+    """Return the pod with one container that succeeds at once. It neither waits, nor acquires, nor arrives."""
+    spec, annotations = mapping(pod, "spec"), mapping(pod["metadata"], "annotations")
+    resources = fitted(resources_for(spec, defaults.resources, wanted.resources), defaults.limits, own=wanted.resources)
+    user = user_of(Coordination(), spec, defaults.run_as_user)
+    idle = Builder(wanted, defaults, (), resources, user, host_network=False, token=token_mounts(spec)).idle()
+    if any(each["name"] == idle["name"] for each in named(spec, "containers", "spec.")):
+        return pod
+    kept = {name: value for name, value in annotations.items() if not name.startswith(PREFIX)}
+    kept[str(Annotation.STATUS)] = "does nothing: its index has succeeded in an earlier attempt"
+    return _with(pod, kept, _with_volumes({**spec, "initContainers": [], "containers": [idle]}))
 
 
 def _with_wait_mode(annotations: Mapping[str, str], defaults: Defaults, spec: Json) -> Mapping[str, str]:

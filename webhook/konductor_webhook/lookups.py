@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from datetime import datetime
 from typing import TYPE_CHECKING, Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from konductor_core.errors import quoted
-from konductor_core.pods.annotations import JOB_INDEX
-from konductor_core.pods.variables import need_schedule
+from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
 from konductor_webhook.cluster import ApiError
-from konductor_webhook.environment import JOB_UID, NO_JOB, SCHEDULED, PodJob
+from konductor_webhook.environment import JOB_UID, NO_JOB, PodJob
 from konductor_webhook.objects import referred, refuse_cycle
+from konductor_webhook.repeats import repeated_work
 from konductor_webhook.shapes import mapping, named, text
 
 if TYPE_CHECKING:
@@ -44,62 +41,46 @@ class Jobs:
         self._asked: dict[tuple[str, str, str], asyncio.Task[PodJob]] = {}
 
     async def of(self, namespace: str, pod: Json) -> PodJob:
-        """Return the Job of a pod, as far as the pod depends on it. Raises `InvalidInput` for malformed metadata.
-
-        A pod of an Indexed Job has an index. It needs its Job only for the variable `$(scheduled…)`.
-        """
+        """Return the Job of a pod, as far as the pod depends on it. Raises `InvalidInput` for malformed metadata."""
         metadata = mapping(pod, "metadata")
-        annotations = mapping(metadata, "annotations", "metadata.")
         uid = text(mapping(metadata, "labels", "metadata."), JOB_UID, "metadata.labels.")
         name = _owner(metadata, uid)
-        if name is None or (JOB_INDEX in annotations and not need_schedule(annotations)):
+        if name is None:
             return NO_JOB
         if uid in self._known:
             return self._known[uid]
         asked = namespace, name, uid
         if asked not in self._asked:
-            self._asked[asked] = asyncio.create_task(self._look_up(*asked))
+            self._asked[asked] = asyncio.create_task(self._look_up(*asked, metadata))
             self._asked[asked].add_done_callback(lambda _: self._asked.pop(asked))
         return await asyncio.shield(self._asked[asked])  # a review that is given up ends no lookup of others
 
-    async def _look_up(self, namespace: str, name: str, uid: str) -> PodJob:
+    async def _look_up(self, namespace: str, name: str, uid: str, pod: Json) -> PodJob:
         try:
             job = await self._cluster.job(namespace, name)
             if job is None or job["metadata"]["uid"] != uid:
                 return PodJob(scheduled=f"its Job {name} does not exist any more")
-            found = PodJob(int(job["spec"].get("completions") or 0), await self._scheduled(job["metadata"]))
+            found = await self._describe(job, pod)
         except ApiError as error:
-            log.warning("%s/job/%s: %s; its pods share one arrival ID", namespace, name, error)
-            return PodJob(scheduled=f"its Job cannot be read: {error}")
+            log.warning("%s/job/%s: %s; pods that depend on it are refused", namespace, name, error)
+            return PodJob(scheduled=f"its Job cannot be read: {error}", is_unread=True)
         if len(self._known) >= MAX_CACHED:
             self._known.clear()
         self._known[uid] = found
         return found
 
-    async def _scheduled(self, job: Json) -> datetime | str:
-        """Return the time for which a Job was scheduled, or the reason why there is none.
-
-        That is the annotation of the CronJob controller. For a Job made by hand it is the Job's creation, in the zone
-        of its CronJob.
-        """
-        owners = {each["kind"]: each["name"] for each in job.get("ownerReferences") or []}
-        if stamp := (job.get("annotations") or {}).get(SCHEDULED):
-            try:
-                return datetime.fromisoformat(stamp)
-            except ValueError:
-                return f"its Job's annotation {SCHEDULED} {quoted(stamp)} is no time like 2026-12-17T23:30:00+01:00"
-        if "JobSet" in owners:
-            return "the Jobs of a JobSet start at different times: use $(label:jobset.sigs.k8s.io/jobset-uid)"
-        zone = "UTC"
-        if name := owners.get("CronJob"):
-            owner = await self._cluster.cron_job(job["namespace"], name)
-            if owner is None:
-                return f"CronJob {name}, whose time zone counts, does not exist any more"
-            zone = owner["spec"].get("timeZone") or zone
-        try:
-            return datetime.fromisoformat(job["creationTimestamp"]).astimezone(ZoneInfo(zone))
-        except (ValueError, OSError, ZoneInfoNotFoundError):
-            return f"the webhook does not know the time zone {quoted(zone)} of CronJob {name}"
+    async def _describe(self, job: Json, pod: Json) -> PodJob:
+        """Return what pods need of a Job. For one that was made by hand, that depends on its CronJob."""
+        metadata = job["metadata"]
+        namespace = metadata["namespace"]
+        cron_job = await self._cluster.cron_job(namespace, cron_job_of(metadata)) if is_by_hand(metadata) else None
+        scheduled, work = scheduled_time(metadata, cron_job), work_of(metadata, cron_job)
+        if cron_job and not isinstance(scheduled, str) and SCHEDULED not in mapping(metadata, "annotations"):
+            template = mapping(mapping(job["spec"], "template"), "metadata")  # a second review finds no variables
+            annotations = {**mapping(pod, "annotations"), **mapping(template, "annotations")}
+            others = await self._cluster.jobs(namespace)
+            work = repeated_work({**pod, "annotations": annotations}, scheduled, cron_job, others)
+        return PodJob(int(job["spec"].get("completions") or 0), scheduled, work)
 
 
 def _owner(metadata: Json, uid: str) -> str | None:

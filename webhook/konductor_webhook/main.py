@@ -159,6 +159,7 @@ def _listening(options: dict[str, Any]) -> Listening:
 async def _run(defaults: Defaults, namespace: str, certificates: Path | None, listening: Listening) -> None:
     from konductor_core.certificates.material import Lifetimes, server_names
     from konductor_webhook.cluster import Cluster, in_cluster
+    from konductor_webhook.deletions import Deletions
     from konductor_webhook.lookups import Gates, Jobs
     from konductor_webhook.references import NamespaceLimits, Objects
     from konductor_webhook.rotation import Files, Shared
@@ -186,6 +187,7 @@ async def _run(defaults: Defaults, namespace: str, certificates: Path | None, li
             namespaces=cluster.namespace,
             limits=NamespaceLimits(cluster),
             objects=Objects(cluster),
+            deletions=Deletions(cluster),
         )
 
 
@@ -204,7 +206,13 @@ def main() -> int:
     except OSError as error:
         return _refuse(f"cannot listen: {error}", 1)
     except ImportError as error:
-        if (error.name or "").partition(".")[0] not in {"aiohttp", "cryptography", "kubernetes", "prometheus_client"}:
+        if (error.name or "").partition(".")[0] not in {
+            "aiohttp",
+            "cronsim",
+            "cryptography",
+            "kubernetes",
+            "prometheus_client",
+        }:
             raise
         return _refuse(f"{error.name} is not installed: {install('webhook')}", 64)
     return 0

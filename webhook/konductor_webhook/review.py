@@ -29,7 +29,7 @@ _WARNING_LENGTH: Final = 256
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """An admission request. `kind` is (group, kind); `old` is empty except for an update."""
+    """An admission request. `kind` is (group, kind); `old` is empty except for an update or a deletion."""
 
     uid: str
     kind: tuple[str, str]
@@ -39,6 +39,7 @@ class Request:
     subresource: str
     object: Json
     old: Json
+    dry_run: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +80,7 @@ def read(body: bytes) -> Request:
         subresource=text(request, "subResource", "request."),
         object=mapping(request, "object", "request."),
         old=mapping(request, "oldObject", "request."),
+        dry_run=request.get("dryRun") is True,
     )
 
 

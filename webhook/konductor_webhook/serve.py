@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     from konductor_webhook.app import Namespaces
     from konductor_webhook.containers import Defaults
+    from konductor_webhook.deletions import Deletions
     from konductor_webhook.lookups import Gates, Jobs
     from konductor_webhook.references import NamespaceLimits, Objects
     from konductor_webhook.rotation import Source
@@ -59,13 +60,14 @@ async def serve(
     namespaces: Namespaces | None = None,
     limits: NamespaceLimits | None = None,
     objects: Objects | None = None,
+    deletions: Deletions | None = None,
 ) -> None:
     """Serve until `linger_s` seconds after SIGTERM or SIGINT."""
     loop = asyncio.get_running_loop()
     certificate = Certificate(listening.client_ca)
     certificate.looked_at = loop.time()
     stall_s = _STALLED_PASSES * listening.interval_s
-    server = Server(defaults, certificate, jobs, gates, namespaces, limits, objects, stall_s=stall_s)
+    server = Server(defaults, certificate, jobs, gates, namespaces, limits, objects, deletions, stall_s=stall_s)
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)

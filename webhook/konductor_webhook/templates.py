@@ -120,6 +120,11 @@ def _warnings(where: Template, wanted: Coordination, maker: Json) -> list[str]:
     several = where.kind == "DaemonSet" or any(isinstance(number, int) and number > 1 for number in pods)
     if wanted.holder is not None and several and "$(POD_" not in wanted.holder:
         found.append(f"all pods of this template hold as {quoted(wanted.holder)}, so that they share one lease")
+    if several and wanted.arrival_id and "_variable" not in wanted.arrival_id:
+        found.append(
+            f"all pods of this template arrive as {quoted(wanted.arrival_id)}, so that the first counts for all: "
+            f"put a variable into {Annotation.ARRIVAL_ID}, or leave it out"
+        )
     if not where.kind.endswith("Job"):
         return found
     if overran := overrun(wanted, maker.get("activeDeadlineSeconds"), ends="the Job"):

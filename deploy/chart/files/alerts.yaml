@@ -74,7 +74,7 @@
   labels: {severity: warning}
   annotations:
     summary: "Barrier {{ $labels.namespace }}/{{ $labels.name }} has failed"
-    description: Not enough arrived before its timeout. Its waiters have failed, and later ones fail too until it is reset.
+    description: Its timeout has passed, or a Job or a user made it fail. Its waiters have failed, and later ones fail too until it is reopened.
 - alert: KonductorGateFailed
   expr: max by (namespace, name) (konductor_gate_failed) == 1
   labels: {severity: warning}

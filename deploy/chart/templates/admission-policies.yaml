@@ -43,8 +43,12 @@ spec:
       - apiGroups: [""]
         apiVersions: [v1]
         operations: [UPDATE, DELETE]
-        resources: [pods]
+        resources: [pods, pods/status]
   validations:
+    - expression: >-
+        request.?subResource.orValue('') != 'status' || (object.status.phase == 'Failed'
+        && oldObject.spec.?schedulingGates.orValue([]).exists(gate, gate.name == 'konductor.io/wait'))
+      message: The controller may change no status of a pod but to fail one that waits behind its scheduling gate.
     - expression: >-
         request.operation == 'DELETE' ||
         (object.spec.containers == oldObject.spec.containers
@@ -71,6 +75,27 @@ spec:
       message: The controller may delete no pods but those with the annotation konductor.io/on-lost=delete-pod.
 ---
 {{ include "konductor.policyBinding" (tuple . "controller" "konductor-controller-pods") }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  {{- include "konductor.clusterMetadata" (tuple . "controller" "konductor-tombstones") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: konductor
+      expression: request.userInfo.username in ['{{ $controller }}', '{{ $webhook }}']
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE, DELETE]
+        resources: [configmaps]
+  validations:
+    - expression: request.name.startsWith('konductor-tombstone-')
+      message: Konductor may create and delete no ConfigMaps but its tombstones.
+---
+{{ include "konductor.policyBinding" (tuple . "controller" "konductor-tombstones") }}
 {{- if .Values.webhook.enabled }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

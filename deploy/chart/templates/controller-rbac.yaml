@@ -19,6 +19,9 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch, delete]
+  - apiGroups: [""]
+    resources: [pods/status]
+    verbs: [patch]
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch]
@@ -52,14 +55,18 @@ subjects:
   - kind: ServiceAccount
     name: konductor-controller
     namespace: {{ .Release.Namespace }}
-{{- if .Values.redis.enabled }}
 ---
-# In its own namespace, the password and the certificate of Redis, and the policy with the namespaces that may connect.
+# In its own namespace: the tombstones of deleted pods, the password and the certificate of Redis, and the policy with
+# the namespaces that may connect.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   {{- include "konductor.metadata" (tuple . "controller" "konductor-controller") | nindent 2 }}
 rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [list, watch, delete]
+  {{- if .Values.redis.enabled }}
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [{{ .Values.redis.passwordSecret }}]
@@ -77,6 +84,7 @@ rules:
     resources: [networkpolicies]
     resourceNames: [konductor-redis-clients]
     verbs: [get, patch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -90,4 +98,3 @@ subjects:
   - kind: ServiceAccount
     name: konductor-controller
     namespace: {{ .Release.Namespace }}
-{{- end }}

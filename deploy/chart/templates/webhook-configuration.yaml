@@ -50,7 +50,9 @@ webhooks:
     scope: Namespaced
   matchConditions:
   - name: annotated
-    expression: has(object.metadata.annotations) && object.metadata.annotations.exists(k, k.startsWith('konductor.io/'))
+    expression: (has(object.metadata.annotations) && object.metadata.annotations.exists(k, k.startsWith('konductor.io/')))
+      || (!has(object.metadata.ownerReferences) && type(object.spec.containers) == list && object.spec.containers.exists(c,
+      has(c.env) && c.env.exists(v, v.name == 'KONDUCTOR_ARRIVAL_NAME') && c.env.exists(v, v.name == 'KONDUCTOR_POD_UID')))
   reinvocationPolicy: IfNeeded
 - name: environment.webhook.konductor.io
   admissionReviewVersions:
@@ -248,8 +250,8 @@ webhooks:
     expression: '!has(object.metadata.ownerReferences)'
   - name: meant
     expression: (has(object.metadata.annotations) && object.metadata.annotations.exists(k, k.matches('(?i)^[^/]*(kon|ndu|uct|ukt)[^/]*[./]|^(wait|acquire|arrive|done)-')
-      && !k.startsWith('konductor.io/'))) || (has(object.metadata.labels) && object.metadata.labels.exists(k, k.matches('(?i)^[^/]*(kon|ndu|uct|ukt)[^/]*[./]|^(wait|acquire|arrive|done)-')
-      && k != 'konductor.io/coordinated'))
+      && !k.startsWith('konductor.io/') && k != 'arrival.konductor.io/work')) || (has(object.metadata.labels) && object.metadata.labels.exists(k,
+      k.matches('(?i)^[^/]*(kon|ndu|uct|ukt)[^/]*[./]|^(wait|acquire|arrive|done)-') && k != 'konductor.io/coordinated'))
 - name: objects.webhook.konductor.io
   admissionReviewVersions:
   - v1
@@ -298,4 +300,84 @@ webhooks:
     expression: request.operation != 'DELETE' || (has(oldObject.status) && ((has(oldObject.status.holdersTotal) && oldObject.status.holdersTotal
       > 0) || (has(oldObject.status.keysBusy) && oldObject.status.keysBusy > 0) || (has(oldObject.status.waiting) && oldObject.status.waiting
       > 0)))
+- name: endedpods.webhook.konductor.io
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: konductor-webhook
+      namespace: '{{ .Release.Namespace }}'
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - '{{ .Release.Namespace }}'
+    - key: konductor.io/enabled
+      operator: NotIn
+      values:
+      - 'false'
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 5
+  rules:
+  - apiGroups:
+    - ''
+    apiVersions:
+    - v1
+    operations:
+    - DELETE
+    resources:
+    - pods
+    scope: Namespaced
+  matchConditions:
+  - name: ended
+    expression: oldObject.?status.?phase.orValue('') == 'Failed' || (oldObject.?status.?phase.orValue('') == 'Succeeded' &&
+      oldObject.metadata.?annotations.orValue({}).exists(k, k in ['konductor.io/arrive-barrier', 'konductor.io/done-waitgroup']))
+  objectSelector:
+    matchExpressions:
+    - key: konductor.io/coordinated
+      operator: Exists
+- name: endedjobs.webhook.konductor.io
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: konductor-webhook
+      namespace: '{{ .Release.Namespace }}'
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - kube-system
+      - '{{ .Release.Namespace }}'
+    - key: konductor.io/enabled
+      operator: NotIn
+      values:
+      - 'false'
+  sideEffects: NoneOnDryRun
+  timeoutSeconds: 5
+  rules:
+  - apiGroups:
+    - batch
+    apiVersions:
+    - v1
+    operations:
+    - DELETE
+    resources:
+    - jobs
+    scope: Namespaced
+  matchConditions:
+  - name: ended
+    expression: has(oldObject.spec.template.metadata.annotations) && oldObject.spec.template.metadata.annotations.exists(k,
+      k.startsWith('konductor.io/')) && oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'])
 {{- end }}

@@ -147,6 +147,14 @@ rules:
   - apiGroups: [batch]
     resources: [jobs, cronjobs]
     verbs: [get]
+  # A Job made by hand repeats one of the other Jobs of its CronJob.
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list]
+  # The tombstone of a deleted pod has what the API server says of it.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get]
   # Which gates a gate waits for decides whether it waits for itself. An object that a template names and that does not
   # exist is a warning.
   - apiGroups: [konductor.io]
@@ -179,14 +187,17 @@ subjects:
   - kind: ServiceAccount
     name: konductor-webhook
     namespace: {{ .Release.Namespace }}
-{{- if not $given }}
 ---
-# It makes and renews its certificate, which all replicas share, and lets the API server trust it.
+# It writes tombstones. It makes and renews its certificate, which all replicas share, and lets the API server trust it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   {{- include "konductor.metadata" (tuple . "webhook" "konductor-webhook") | nindent 2 }}
 rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]
+  {{- if not $given }}
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]
@@ -194,6 +205,7 @@ rules:
     resources: [secrets]
     resourceNames: [konductor-webhook]
     verbs: [get, patch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -207,5 +219,4 @@ subjects:
   - kind: ServiceAccount
     name: konductor-webhook
     namespace: {{ .Release.Namespace }}
-{{- end }}
 {{- end }}

@@ -10,6 +10,7 @@ from koncli.ui.views.load import chart
 from koncli.ui.views.shares import glance, share_of
 from koncli.views import view_of
 from konductor_core.explain.explanation import explain_in
+from konductor_core.explain.graph import failures
 from konductor_core.explain.sentences import amount, reason
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.values.identity import Kind
@@ -55,7 +56,7 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status], runnable: Callabl
         "holders": _holders(status),
         "waiters": [(wait, reason(state.graph, wait)) for wait in state.graph.waiting_for(ref)[:ROWS_SHOWN]],
         "waiting": waiting,
-        "parts_shown": () if is_keyed else _parts(status),
+        "parts_shown": () if is_keyed else _with_failures(status, _parts(status)),
         "conditions": status.checks if isinstance(status, GateStatus) else (),
         "keys": [(each, share_of(each)) for each in keys],
         "load": chart(status, events, state.graph) if isinstance(status, SemaphoreStatus) else None,
@@ -90,6 +91,14 @@ def _holders(status: Status | None) -> list[tuple[Any, str]]:
     if not isinstance(status, PermitStatus):
         return []
     return [(each, amount(status.kind, each.permits, each.mode)) for each in status.holders[:ROWS_SHOWN]]
+
+
+def _with_failures(
+    status: Status | None, parts: list[tuple[str, int | None, str]]
+) -> list[tuple[str, int | None, str]]:
+    """Return the participants with those first that have failed."""
+    failed = {each.shown: (each.shown, each.at_ms, "failed") for each in failures(status)}
+    return [*failed.values(), *(each for each in parts if each[0] not in failed)]
 
 
 def _parts(status: Status | None) -> list[tuple[str, int | None, str]]:

@@ -10,7 +10,7 @@ from koncli.ui.uses import Use
 from koncli.ui.views import timeline
 from koncli.ui.views.graph import draw
 from koncli.ui.views.shares import share_of
-from konductor_core.explain.graph import unmet
+from konductor_core.explain.graph import failures, unmet
 from konductor_core.explain.runs import PAUSE
 from konductor_core.explain.sentences import counted
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
@@ -31,7 +31,13 @@ if TYPE_CHECKING:
 
 __all__ = ["view"]
 
-_DONE: Final[dict[str, How]] = {"waited": "waits", "held": "holds", "started": "holds", "arrived": "arrives"}
+_DONE: Final[dict[str, How]] = {
+    "waited": "waits",
+    "held": "holds",
+    "started": "holds",
+    "arrived": "arrives",
+    "failed": "arrives",
+}
 _DOING: Final = {"waits": "waits", "holds": "works", "arrives": "arrived"}
 
 
@@ -118,9 +124,9 @@ def _present(state: State, job_of: JobOf) -> Iterator[Use]:
 
 def _participants(status: object) -> Iterable[str]:
     if isinstance(status, BarrierStatus):
-        return [each.shown for each in (*status.arrivals, *status.missing)]
+        return [each.shown for each in (*status.arrivals, *status.missing, *status.failures)]
     if isinstance(status, WaitGroupStatus):
-        return [each.shown for each in (*status.members, *status.missing)]
+        return [each.shown for each in (*status.members, *status.missing, *status.failures)]
     return ()
 
 
@@ -144,4 +150,5 @@ def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
     for use in sorted(present, key=lambda use: list(_DOING).index(use.how), reverse=True):
         word = "expected" if use.how == "arrives" and use.actor in missing else _DOING[use.how]
         found[use.actor] = word, word
-    return found
+    failed = (job_of(each.shown) for status in state.scene.statuses for each in failures(status))
+    return found | dict.fromkeys(failed, ("failed", "failed"))

@@ -124,7 +124,7 @@ def _row(actor: str, found: Iterable[Activity], scale: Scale, marked: Collection
     bars = []
     for each in found:
         x, end = scale.x(each.start_ms), scale.x(scale.end_ms if each.end_ms is None else each.end_ms)
-        width = 0.0 if each.kind in {"arrived", "started"} else max(LEAST_WIDTH, round(end - x, 1))
+        width = 0.0 if each.kind in {"arrived", "started", "failed"} else max(LEAST_WIDTH, round(end - x, 1))
         bars.append(Bar(x, width, each.kind, each in marked, deed(graph, each)))
     bars.sort(key=lambda bar: bar.kind == "waited")  # thin ones are drawn over high ones
     facts = _facts(found, scale.end_ms)
@@ -141,6 +141,8 @@ def _facts(found: Iterable[Activity], now_ms: int) -> list[str]:
 
 
 def _fact(kind: str, ref: ObjectRef, some: Sequence[Activity], now_ms: int) -> str:
+    if kind == "failed":
+        return f"failed before it arrived at {ref.id}"
     notes = [f"{len(some)} times"] if len(some) > 1 else []
     notes += [FAILURES[some[-1].outcome]] if some[-1].outcome in FAILURES else []
     noted = f" ({', '.join(notes)})" if notes else ""

@@ -58,10 +58,15 @@ class AsyncHandle:
         keys = await self._find()
         return ObjectRef(keys.kind, keys.namespace, keys.name, keys.key)
 
-    async def keys(self, limit: int = 100) -> KeysStatus:
-        """Return up to `limit` keys of a keyed object with their states: those in use, and those used last."""
+    async def keys(self, limit: int = 100, *, waiters: int = 0) -> KeysStatus:
+        """Return up to `limit` keys of a keyed object with their states: those in use, and those used last.
+
+        Each lists up to so many `waiters`.
+        """
         busiest = check_count(limit, "limit", 1, KEYS_MAX) // 2
-        return await self._driver.run(flows.snapshots.read_keys(self._keys.parent, busiest, limit - busiest))
+        check_count(waiters, "waiters", 0, KEYS_MAX)
+        flow = flows.snapshots.read_keys(self._keys.parent, busiest, limit - busiest, waiters=waiters)
+        return await self._driver.run(flow)
 
     async def _find(self) -> ObjectKeys:
         """Return the keys in Redis to use. While Redis does not answer, a wait finds out later."""

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal, TypeAlias
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput
 from konductor_core.handles._async.base import AsyncHandle
-from konductor_core.handles.caller import keying
+from konductor_core.handles.caller import keying, warn_uncounted
 from konductor_core.values.durations import EXIST_TIMEOUT, timeout_ms, to_ms
 from konductor_core.values.identity import Kind, check_count, check_holder
 
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from konductor_core.flows.barriers import Arrived, Opened
+    from konductor_core.flows.failing import Transition
     from konductor_core.flows.gates import Overridden, Passed
     from konductor_core.flows.objects import Defined
     from konductor_core.flows.steps import Notify
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
         Condition,
         GateSpec,
         GateStatus,
+        OnFailure,
         WaitGroupSpec,
         WaitGroupStatus,
     )
@@ -50,6 +52,7 @@ class AsyncBarrier(AsyncHandle):
         timeout: Duration | None = None,
         *,
         cyclic: bool = False,
+        on_failure: OnFailure = "Wait",
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
@@ -57,10 +60,11 @@ class AsyncBarrier(AsyncHandle):
     ) -> Defined:
         """Create the barrier, or update it.
 
+        With `on_failure="Fail"` it fails as soon as failed Jobs keep it from opening.
         A `keyed` one has a state for each key, forgotten `key_ttl` after its last use. Raises `InvalidInput`, `Owned`.
         """
         keys = keying(keyed=keyed, key_ttl=key_ttl)
-        spec = models.BarrierSpec(expected, quorum, timeout_ms(timeout), cyclic, **keys)
+        spec = models.BarrierSpec(expected, quorum, timeout_ms(timeout), cyclic, on_failure=on_failure, **keys)
         return await self.define_spec(spec, labels, owner)
 
     async def define_spec(
@@ -74,23 +78,28 @@ class AsyncBarrier(AsyncHandle):
         holder: str | None = None,
         *,
         name: str | None = None,
+        gang: bool = False,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
         on_progress: Notify | None = None,
     ) -> Arrived:
         """Arrive under the ID `holder`, which counts once. Its default is that of this pod, thread or task.
 
         `status` shows the `name`, by default that of this Job or pod. Waits at most `exist_timeout` for the barrier to
-        exist. Raises `NotFound`, `BarrierFailed`.
+        exist. Injected containers set `gang`, so that the controller can take the arrival back when their pod is lost.
+        Raises `NotFound`, `BarrierFailed`.
         """
         arrival = self._caller.arrival(holder)
         flow = partial(
             flows.barriers.arrive,
-            arrival=arrival,
+            arrival=self._caller.participant(arrival, name),
             exist_ms=to_ms(exist_timeout, what="exist_timeout"),
-            name=self._caller.name_of(arrival, name),
             replicas=self._driver.replicas,
+            pod=self._caller.owner.uid if gang else "",
         )
-        return await self._run(flow, on_progress)
+        arrived = await self._run(flow, on_progress)
+        if arrived.repeated and holder is None:
+            warn_uncounted(self._keys.id, arrival, "arrive(task_id)")
+        return arrived
 
     async def wait(
         self,
@@ -126,19 +135,32 @@ class AsyncBarrier(AsyncHandle):
     ) -> Opened:
         """Arrive, then wait for the cycle in which the arrival counts.
 
+        A thread or task without an ID takes its arrival back if it times out or is cancelled.
         Raises what `arrive` and `wait` raise, and `Replaced` if the barrier is reset or deleted meanwhile.
         """
         arrival = self._caller.arrival(holder)
         flow = partial(
             flows.barriers.arrive_and_wait,
-            arrival=arrival,
+            arrival=self._caller.participant(arrival),
             timeout_ms=timeout_ms(timeout),
             exist_ms=to_ms(exist_timeout, what="exist_timeout"),
-            name=self._caller.name_of(arrival),
+            leaves=self._caller.is_anonymous(holder),
             replicas=self._driver.replicas,
             who=self._caller.waiter(holder),
         )
         return await self._run(flow, on_progress)
+
+    async def fail(self, reason: str) -> Transition:
+        """End all waits with `BarrierFailed` and this reason. Raises `NotFound`, and `Denied` if it is open."""
+        return await self._run(partial(flows.failing.fail, reason=reason, replicas=self._driver.replicas))
+
+    async def reopen(self, timeout: Duration | None = None) -> Transition:
+        """Let a failed barrier wait again, with its arrivals. Raises `NotFound`.
+
+        `timeout` counts from now, and is by default that of the spec. It also extends a barrier that still waits.
+        """
+        limit, by = timeout_ms(timeout), self._caller.signature()
+        return await self._run(lambda keys: flows.failing.reopen(keys, limit, by, self._driver.replicas))
 
     async def status(self) -> BarrierStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
@@ -153,16 +175,18 @@ class AsyncWaitGroup(AsyncHandle):
     async def define(
         self,
         *,
+        on_failure: OnFailure = "Wait",
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
         owner: str = "cli",
     ) -> Defined:
-        """Create the wait group, or update it. `keyed` and `key_ttl` are those of `AsyncBarrier.define`.
+        """Create the wait group, or update it. The options are those of `AsyncBarrier.define`.
 
         Raises `InvalidInput`, `Owned`.
         """
-        return await self.define_spec(models.WaitGroupSpec(**keying(keyed=keyed, key_ttl=key_ttl)), labels, owner)
+        spec = models.WaitGroupSpec(on_failure=on_failure, **keying(keyed=keyed, key_ttl=key_ttl))
+        return await self.define_spec(spec, labels, owner)
 
     async def define_spec(
         self, spec: WaitGroupSpec, labels: Mapping[str, str] | None = None, owner: str = "cli"
@@ -184,12 +208,10 @@ class AsyncWaitGroup(AsyncHandle):
         `name` is that of `AsyncBarrier.arrive`. Waits at most `exist_timeout` for the wait group to exist. Raises
         `NotFound`, `InvalidInput`.
         """
-        known = self._caller.name_of(member or "", name)
-        who, count = _members(member, count)
+        member, count = _members(member, count)
+        who = self._caller.participant(member, name)
         exist_ms = to_ms(exist_timeout, what="exist_timeout")
-        flow = partial(
-            flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms, name=known, replicas=self._driver.replicas
-        )
+        flow = partial(flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms, replicas=self._driver.replicas)
         return await self._run(flow, on_progress)
 
     async def done(
@@ -206,18 +228,20 @@ class AsyncWaitGroup(AsyncHandle):
         `name` is that of `AsyncBarrier.arrive`. Waits at most `exist_timeout` for the wait group to exist. Raises
         `BelowZero`, `NotFound`, `InvalidInput`.
         """
-        known = self._caller.name_of(member or "", name)
-        who, count = _members(member, count)
+        member, count = _members(member, count)
+        who = self._caller.participant(member, name)
         exist_ms = to_ms(exist_timeout, what="exist_timeout")
         flow = partial(
             flows.waitgroups.done,
             member=who,
             count=count,
             exist_ms=exist_ms,
-            name=known,
             replicas=self._driver.replicas,
         )
-        return await self._run(flow, on_progress)
+        done = await self._run(flow, on_progress)
+        if not done.counted and not member:
+            warn_uncounted(self._keys.id, "an earlier attempt of this Job", "done(task_id)")
+        return done
 
     async def wait(
         self,
@@ -229,7 +253,7 @@ class AsyncWaitGroup(AsyncHandle):
     ) -> Finished:
         """Wait until all members are done. Without `allow_idle` at least one must have been added.
 
-        A `timeout` of None waits without end, 0 checks once. Raises `WaitTimeout`, `NotFound`.
+        A `timeout` of None waits without end, 0 checks once. Raises `WaitTimeout`, `WaitGroupFailed`, `NotFound`.
         """
         flow = partial(
             flows.waitgroups.wait,
@@ -239,6 +263,15 @@ class AsyncWaitGroup(AsyncHandle):
             who=self._caller.waiter(),
         )
         return await self._run(flow, on_progress)
+
+    async def fail(self, reason: str) -> Transition:
+        """End all waits with `WaitGroupFailed` and this reason. Raises `NotFound`, and `Denied` if it is done."""
+        return await self._run(partial(flows.failing.fail, reason=reason, replicas=self._driver.replicas))
+
+    async def reopen(self) -> Transition:
+        """Let a failed wait group wait again, with its members. Raises `NotFound`."""
+        by = self._caller.signature()
+        return await self._run(lambda keys: flows.failing.reopen(keys, None, by, self._driver.replicas))
 
     async def status(self) -> WaitGroupStatus:
         """Return a consistent snapshot. Raises `NotFound`."""

@@ -59,10 +59,15 @@ class Handle:
         keys = self._find()
         return ObjectRef(keys.kind, keys.namespace, keys.name, keys.key)
 
-    def keys(self, limit: int = 100) -> KeysStatus:
-        """Return up to `limit` keys of a keyed object with their states: those in use, and those used last."""
+    def keys(self, limit: int = 100, *, waiters: int = 0) -> KeysStatus:
+        """Return up to `limit` keys of a keyed object with their states: those in use, and those used last.
+
+        Each lists up to so many `waiters`.
+        """
         busiest = check_count(limit, "limit", 1, KEYS_MAX) // 2
-        return self._driver.run(flows.snapshots.read_keys(self._keys.parent, busiest, limit - busiest))
+        check_count(waiters, "waiters", 0, KEYS_MAX)
+        flow = flows.snapshots.read_keys(self._keys.parent, busiest, limit - busiest, waiters=waiters)
+        return self._driver.run(flow)
 
     def _find(self) -> ObjectKeys:
         """Return the keys in Redis to use. While Redis does not answer, a wait finds out later."""

@@ -31,6 +31,8 @@ class Latches:
             (Kind.BARRIER, "wait"): self._wait_open,
             **{(Kind.WAITGROUP, verb): partial(self._count, verb) for verb in ("add", "done")},
             (Kind.WAITGROUP, "wait"): self._wait_done,
+            **{(kind, "fail"): self._fail for kind in (Kind.BARRIER, Kind.WAITGROUP)},
+            **{(kind, "reopen"): self._reopen for kind in (Kind.BARRIER, Kind.WAITGROUP)},
             **{(Kind.GATE, verb): partial(self._override, verb) for verb in ("open", "close", "auto")},
             (Kind.GATE, "wait"): self._wait_gate,
         }
@@ -76,6 +78,16 @@ class Latches:
         finished = await handle(self._k, ref).wait(timeout, allow_idle=allow_idle)
         phase = "Done" if finished.added else "Idle"
         return ref.to_dict() | {"phase": phase, "added": finished.added, "round": finished.round}
+
+    async def _fail(self, ref: ObjectRef, body: Body) -> Document:
+        reason = body.text("reason") or ""
+        body.done()
+        return {**ref.to_dict(), **(await handle(self._k, ref).fail(reason)).to_dict()}
+
+    async def _reopen(self, ref: ObjectRef, body: Body) -> Document:
+        options = {"timeout": body.text("timeout")} if ref.kind == Kind.BARRIER else {}
+        body.done()
+        return {**ref.to_dict(), **(await handle(self._k, ref).reopen(**options)).to_dict()}
 
     async def _override(self, verb: str, ref: ObjectRef, body: Body) -> Document:
         body.done()

@@ -67,6 +67,12 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              onFailure:
+                description: Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits.
+                type: string
+                enum:
+                - Wait
+                - Fail
             x-kubernetes-validations:
             - rule: '!has(self.keyTTL) || self.keyed'
               message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
@@ -90,12 +96,13 @@ spec:
                 type: string
                 format: date-time
               phase: &id004
-                description: Idle before the first member, Done when none is left, else Waiting.
+                description: Idle before the first member, Done when none is left, Failed until it is reopened, else Waiting.
                 type: string
                 enum:
                 - Idle
                 - Waiting
                 - Done
+                - Failed
               counter: &id005
                 description: The number of members that are not done.
                 type: integer
@@ -107,35 +114,68 @@ spec:
                 description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
                   and 168h for kinds that open.
                 type: string
-              waiting: &id008
+              onFailure: &id008
+                description: Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits.
+                type: string
+                enum:
+                - Wait
+                - Fail
+              waiting: &id009
                 description: The number of waiters.
                 type: integer
                 format: int64
-              added: &id009
+              added: &id010
                 description: The number of members added so far.
                 type: integer
                 format: int64
-              anonymous: &id010
+              anonymous: &id011
                 description: The number of unnamed members that are not done.
                 type: integer
                 format: int64
-              round: &id011
+              round: &id012
                 description: The current round, or the last one if it has ended.
                 type: integer
                 format: int64
-              doneAt: &id012
+              doneAt: &id013
                 description: The time at which the last round ended.
                 type: string
                 format: date-time
-              finishedTotal: &id013
+              failedAt: &id014
+                description: The time at which it failed.
+                type: string
+                format: date-time
+              reason: &id015
+                description: The reason of the failure.
+                type: string
+              reopenedAt: &id016
+                description: The time of its last reopening.
+                type: string
+                format: date-time
+              finished: &id017
+                description: The named members that are done.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    id:
+                      description: The ID of the member.
+                      type: string
+                    at:
+                      description: The time at which it was added, or was done.
+                      type: string
+                      format: date-time
+                    name:
+                      description: The name of its Job, with the index, or of its pod.
+                      type: string
+              finishedTotal: &id018
                 description: The number of named members that are done.
                 type: integer
                 format: int64
-              membersTotal: &id014
+              membersTotal: &id019
                 description: The number of named members that are not done, listed or not.
                 type: integer
                 format: int64
-              members: &id015
+              members: &id020
                 description: The named members that are not done.
                 type: array
                 items:
@@ -145,13 +185,13 @@ spec:
                       description: The ID of the member.
                       type: string
                     at:
-                      description: The time at which it was added.
+                      description: The time at which it was added, or was done.
                       type: string
                       format: date-time
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              missing: &id016
+              missing: &id021
                 description: Pods that are known to be done at their end, by their annotations, and are not.
                 type: array
                 items:
@@ -163,7 +203,45 @@ spec:
                     name:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
-              waiters: &id017
+              failures: &id022
+                description: The participants that have failed, and were not started again.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    id:
+                      description: The arrival ID.
+                      type: string
+                    name:
+                      description: The name of its Job, with the index, or of its pod.
+                      type: string
+                    reason:
+                      description: Why it has failed.
+                      type: string
+                    at:
+                      description: The time at which it failed.
+                      type: string
+                      format: date-time
+                    lost:
+                      description: The arrivals that its Job owes; 0 for a pod without a Job.
+                      type: integer
+                      format: int64
+                    job:
+                      description: Its Job.
+                      type: string
+                    pod:
+                      description: The pod that failed last.
+                      type: string
+                    container:
+                      description: The container that failed.
+                      type: string
+                    cronJob:
+                      description: The CronJob of its Job.
+                      type: string
+                    scheduled:
+                      description: The time for which its Job was scheduled.
+                      type: string
+              waiters: &id023
                 description: The waiters.
                 type: array
                 items:
@@ -185,7 +263,7 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id018
+              counters: &id024
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
@@ -204,17 +282,23 @@ spec:
                     counter: *id005
                     keyed: *id006
                     keyTTL: *id007
-                    waiting: *id008
-                    added: *id009
-                    anonymous: *id010
-                    round: *id011
-                    doneAt: *id012
-                    finishedTotal: *id013
-                    membersTotal: *id014
-                    members: *id015
-                    missing: *id016
-                    waiters: *id017
-                    counters: *id018
+                    onFailure: *id008
+                    waiting: *id009
+                    added: *id010
+                    anonymous: *id011
+                    round: *id012
+                    doneAt: *id013
+                    failedAt: *id014
+                    reason: *id015
+                    reopenedAt: *id016
+                    finished: *id017
+                    finishedTotal: *id018
+                    membersTotal: *id019
+                    members: *id020
+                    missing: *id021
+                    failures: *id022
+                    waiters: *id023
+                    counters: *id024
               keysTotal:
                 type: integer
                 format: int64

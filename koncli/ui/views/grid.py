@@ -1,0 +1,60 @@
+"""The grid of runs by stages. A stage is a keyed object that opens, and a run is one of its keys."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from koncli.ui.views.shares import share_of
+from konductor_core.explain.graph import failures
+from konductor_core.explain.sentences import named
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from konductor_core.models import Status
+
+__all__ = ["Grid", "grid"]
+
+RUNS_SHOWN: Final = 20
+
+
+class Cell(NamedTuple):
+    """One stage of one run. `failed` names the participants that have."""
+
+    object: str
+    phase: str
+    progress: str
+    failed: str
+
+
+class Grid(NamedTuple):
+    """The stages in the order in which they open, and the cells of each run by stage, the newest run first."""
+
+    stages: list[str]
+    runs: dict[str, dict[str, Cell]]
+
+
+def grid(statuses: Iterable[Status]) -> Grid:
+    """Return the grid of these objects. Of two snapshots of one key, the later one counts."""
+    runs: defaultdict[str, dict[str, Status]] = defaultdict(dict)
+    for status in statuses:
+        if status.key and status.kind.opens:
+            runs[status.key][status.ref.parent.id] = status
+    newest = sorted(runs, key=lambda run: (min(each.created_ms for each in runs[run].values()), run), reverse=True)
+    shown = {run: runs[run] for run in newest[:RUNS_SHOWN]}
+    lead: Counter[str] = Counter()
+    for stages in shown.values():
+        for place, status in enumerate(sorted(stages.values(), key=_order, reverse=True), 1):
+            lead[status.ref.parent.id] += place
+    cells = {run: {stage: _cell(each) for stage, each in stages.items()} for run, stages in shown.items()}
+    return Grid([stage for stage, _ in lead.most_common()], cells)
+
+
+def _order(status: Status) -> tuple[float, int]:
+    return getattr(status, "opened_ms", None) or getattr(status, "done_ms", None) or float("inf"), status.created_ms
+
+
+def _cell(status: Status) -> Cell:
+    failed = named([each.shown for each in failures(status)])
+    return Cell(status.ref.id, getattr(status, "phase", ""), share_of(status).text, failed)

@@ -1,0 +1,1 @@
+"""Arrivals and failures of pods and Jobs: `ledger` remembers them, and `counting` reports them to Redis."""

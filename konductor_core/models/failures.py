@@ -1,0 +1,68 @@
+"""Participants of barriers and wait groups that have failed, and the commands that repair them."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from konductor_core.models.base import Model, choice, count, items, moment, text
+from konductor_core.models.objects import Named, named
+
+__all__ = ["Failure", "OnFailure", "failure_list", "failure_policy"]
+
+OnFailure = Literal["Wait", "Fail"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Failure(Named, Model):
+    """A participant whose last attempt has failed."""
+
+    id: str = field(metadata=text("The arrival ID."))
+    name: str = field(default="", metadata=named())
+    reason: str = field(metadata=text("Why it has failed."))
+    at_ms: int = field(metadata=moment("The time at which it failed."))
+    lost: int = field(default=0, metadata=count("The arrivals that its Job owes; 0 for a pod without a Job."))
+    job: str = field(default="", metadata=text("Its Job.", sparse=True))
+    pod: str = field(default="", metadata=text("The pod that failed last.", sparse=True))
+    container: str = field(default="", metadata=text("The container that failed.", sparse=True))
+    cron_job: str = field(default="", metadata=text("The CronJob of its Job.", sparse=True))
+    scheduled: str = field(default="", metadata=text("The time for which its Job was scheduled.", sparse=True))
+
+    @property
+    def summary(self) -> str:
+        """Who has failed and why, for messages."""
+        return f"{self.shown} has failed: {self.reason}"
+
+    def logs_command(self, namespace: str) -> str:
+        """Return the command that shows its logs, or the Events of a Job that has left no pod."""
+        if not self.pod:
+            return _command("kubectl", "-n", namespace, "describe", f"job/{self.job}")
+        container = ("-c", self.container) if self.container else ()
+        return _command("kubectl", "-n", namespace, "logs", f"pod/{self.pod}", *container)
+
+    def rerun_command(self, namespace: str) -> str:
+        """Return the command that runs its Job again; nothing without a Job."""
+        return _command("koncli", "rerun", f"job/{self.job}", "-n", namespace) if self.job else ""
+
+    def sentence(self, namespace: str) -> str:
+        """Return the summary with both commands."""
+        commands = {"logs": self.logs_command(namespace), "run it again": self.rerun_command(namespace)}
+        return f"{self.summary} ({'; '.join(f'{what}: {how}' for what, how in commands.items() if how)})"
+
+
+def _command(*words: str) -> str:
+    """Return a command line; nothing if a terminal may act on its characters."""
+    line = shlex.join(words)
+    return line if line.isprintable() else ""
+
+
+def failure_policy() -> dict[str, Any]:
+    """Describe the field `onFailure` of a spec. The API server must not default it: earlier releases refuse it."""
+    description = "Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits."
+    return choice(description, "Wait", "Fail", sparse=True)
+
+
+def failure_list() -> dict[str, Any]:
+    """Describe the field `failures` of a status."""
+    return items("The participants that have failed, and were not started again.", Failure, sparse=True)

@@ -1,0 +1,68 @@
+"""Participants of barriers and wait groups. An arrival ID names the work, so that all attempts at it count once."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+__all__ = ["COPY", "VARIABLES", "Participant", "participant_of"]
+
+VARIABLES: Final = {
+    "name": "KONDUCTOR_ARRIVAL_NAME",
+    "attempt": "KONDUCTOR_ARRIVAL_ATTEMPT",
+    "pool": "KONDUCTOR_ARRIVAL_POOL",
+    "id": "KONDUCTOR_ARRIVAL_ID",
+}
+"""The variables in which a pod has the fields of its `Participant`."""
+
+COPY: Final = "KONDUCTOR_POD_COPY"
+"""The variable that marks a copy of a pod, which is no participant."""
+
+
+class Participant(NamedTuple):
+    """One who arrives. People know it by its `name`. `attempt` is the uid of its Job, with the index, or of its pod.
+
+    The pods of a Job with several completions and no index cannot be told apart. Each has its uid as `id`, and their
+    `pool` counts as many arrivals as its best attempt has made.
+    """
+
+    id: str
+    name: str = ""
+    attempt: str = ""
+    pool: str = ""
+
+    @property
+    def uid(self) -> str:
+        """The ID of this one attempt, which counts once in all cycles and rounds."""
+        return self.id if self.pool else self.attempt or self.id
+
+    @classmethod
+    def of(cls, given: str | Participant, name: str = "") -> Participant:
+        """Return the participant, or one with this ID and name."""
+        return cls(given, name) if isinstance(given, str) else given
+
+    @classmethod
+    def from_env(cls, env: Mapping[str, str]) -> Participant:
+        """Return the participant that the webhook has made of this pod. Elsewhere its fields are empty."""
+        return cls(**{field: env.get(variable, "") for field, variable in VARIABLES.items()})
+
+
+def participant_of(
+    pod: tuple[str, str], job: tuple[str, str], *, work: str, index: str, is_pool: bool, given: str
+) -> Participant:
+    """Return the participant that a pod is. `pod` and `job` are a name and a uid, both empty without a Job.
+
+    `work` is the name that all attempts share, if any. `given` is the pod's annotation `arrival-id`.
+    """
+    (pod_name, pod_uid), (job_name, job_uid) = pod, job
+    if not job_uid:
+        found = Participant(work or pod_uid, pod_name, pod_uid)
+    elif index:
+        found = Participant(f"{work}/{index}", f"{job_name}-{index}", f"{job_uid}/{index}")
+    elif is_pool:
+        found = Participant(pod_uid, pod_name, job_uid, work)
+    else:
+        found = Participant(work, job_name, job_uid)
+    return Participant(given, given, found.uid) if given else found

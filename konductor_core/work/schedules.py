@@ -1,0 +1,95 @@
+"""The scheduled time of a Job, and the name of the work that it does."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, Final
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from konductor_core.errors import quoted
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+__all__ = [
+    "BY_HAND",
+    "FIRST_CREATED",
+    "SCHEDULED",
+    "cron_job_of",
+    "first_created",
+    "in_zone",
+    "is_by_hand",
+    "job_name",
+    "scheduled_time",
+    "work_of",
+]
+
+SCHEDULED: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
+"""Annotation of a Job of a CronJob: the time for which it was scheduled, with the offset of the CronJob's zone."""
+
+BY_HAND: Final = "cronjob.kubernetes.io/instantiate"
+"""Annotation of a Job that `kubectl create job --from` has made."""
+
+FIRST_CREATED: Final = "arrival.konductor.io/first-created"
+"""Annotation of a Job that `koncli rerun` has made: the creation of its first attempt."""
+
+
+def first_created(metadata: Mapping[str, Any]) -> datetime | None:
+    """Return when the first attempt of a Job was created."""
+    for text in ((metadata.get("annotations") or {}).get(FIRST_CREATED), metadata.get("creationTimestamp")):
+        with suppress(TypeError, ValueError, OverflowError):
+            return datetime.fromisoformat(text or "").astimezone(UTC)
+    return None
+
+
+def cron_job_of(metadata: Mapping[str, Any]) -> str:
+    """Return the name of the CronJob that owns a Job, or nothing."""
+    return next((str(each["name"]) for each in metadata.get("ownerReferences") or () if each["kind"] == "CronJob"), "")
+
+
+def job_name(cron_job: str, scheduled: datetime) -> str:
+    """Return the name that a CronJob gives to its Job of this time."""
+    return f"{cron_job}-{int(scheduled.timestamp()) // 60}"
+
+
+def is_by_hand(metadata: Mapping[str, Any]) -> bool:
+    """Tell if a Job has a CronJob that did not schedule it. Only that CronJob knows its time zone."""
+    annotations = metadata.get("annotations") or {}
+    is_scheduled = SCHEDULED in annotations and BY_HAND not in annotations and work_of(metadata) == metadata["name"]
+    return bool(cron_job_of(metadata)) and not is_scheduled
+
+
+def work_of(metadata: Mapping[str, Any], cron_job: Mapping[str, Any] | None = None) -> str:
+    """Return the name that all attempts of a Job share: its own, or that of its CronJob's Job of the same time."""
+    owner = cron_job_of(metadata) if SCHEDULED in (metadata.get("annotations") or {}) else ""
+    scheduled = scheduled_time(metadata, cron_job) if owner else ""
+    return str(metadata["name"]) if isinstance(scheduled, str) else job_name(owner, scheduled)
+
+
+def scheduled_time(metadata: Mapping[str, Any], cron_job: Mapping[str, Any] | None) -> datetime | str:
+    """Return the time for which a Job was scheduled, in the zone of its CronJob, or the reason why there is none.
+
+    Without the annotation, that is the Job's creation.
+    """
+    if stamp := (metadata.get("annotations") or {}).get(SCHEDULED):
+        try:
+            return in_zone(datetime.fromisoformat(stamp), cron_job)
+        except ValueError:
+            return f"its Job's annotation {SCHEDULED} {quoted(stamp)} is no time like 2026-12-17T23:30:00+01:00"
+    if any(each["kind"] == "JobSet" for each in metadata.get("ownerReferences") or ()):
+        return "the Jobs of a JobSet start at different times: use $(label:jobset.sigs.k8s.io/jobset-uid)"
+    if cron_job is None and (name := cron_job_of(metadata)):
+        return f"CronJob {name}, whose time zone counts, does not exist any more"
+    created = first_created(metadata)
+    return in_zone(created, cron_job) if created else "its Job was not created yet"
+
+
+def in_zone(moment: datetime, cron_job: Mapping[str, Any] | None) -> datetime | str:
+    """Return a time in the zone of a CronJob, or why that fails. A time without an offset is one of that zone."""
+    owner, name = (cron_job["metadata"]["name"], cron_job["spec"].get("timeZone")) if cron_job else ("", "")
+    try:
+        zone = ZoneInfo(name) if name else moment.tzinfo or UTC
+        return moment.astimezone(zone) if moment.tzinfo else moment.replace(tzinfo=zone)
+    except (ValueError, OverflowError, OSError, ZoneInfoNotFoundError):
+        return f"the webhook does not know the time zone {quoted(name)} of CronJob {owner}"

@@ -1,0 +1,40 @@
+-- Takes back the arrival of one that came to meet the others, and has left: a caller that gave up before the barrier
+-- opened, or with `pod` a worker of a gang. Without that worker, an open barrier waits again.
+-- KEY: object
+-- ARGV: arrival name attempt pool pod
+-- REPLY: code next_change_ms
+-- GUARANTEE: the arrival of a pod that has replaced this one stays; a retry changes nothing.
+
+local function withdraw(object, who)
+  local was_counted = call('ZREM', object.arrivals, who.id) == 1
+  call('ZREM', object.cycles, who.id, who.uid)
+  call('HDEL', object.called, who.id)
+  notes.drop(object, 'present', who.id)
+  participants.forget(object, who, was_counted)
+  record(object, 'withdrawn', who.id, '', text(arrived(object)), 'cycle=' .. object.state.cycle, who.name)
+  if object.state.phase == 'Open' and arrived(object) < target(object) then
+    clear_fields(object, {'lastcycle', 'opened', 'deadline'})
+    change(object, 'phase', 'Waiting')
+    change(object, 'reopened', text(NOW))
+    record(object, 'reopened', '', '', '', 'without ' .. who.name)
+  elseif is_cyclic(object) and arrived(object) == 0 then
+    set_deadline(object)
+  end
+  tell_progress(object, progress(object))
+end
+
+operation('barrier_withdraw', FREES, function()
+  local who, pod = participants.of(ARGV[1], 2), ARGV[5] or ''
+  local object = latch_for(USES, BARRIER)
+  if not object.epoch then
+    return {ABSENT, -1}
+  end
+  advance(object)
+  local is_present = notes.get(object, 'present', who.id) == pod
+    or pod == '' and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
+  if is_present then
+    withdraw(object, who)
+  end
+  finish(object)
+  return {is_present and LEFT or UNCHANGED, until_moment(deadline(object))}
+end)

@@ -1,0 +1,18 @@
+-- Fails a barrier or a wait group, and so ends all waits with a reason.
+-- KEY: object
+-- ARGV: request reason
+-- REPLY: code next_change_ms phase reason
+-- GUARANTEE: what is open stays open; the first reason stays; a retry does not undo a reopening.
+
+operation('latch_fail', GROWS, function()
+  return failing.once(MAKES, function(object, kind)
+    local phase = object.state.phase
+    if phase == 'Open' or phase == 'Done' then
+      return OPEN
+    elseif phase == 'Failed' then
+      return UNCHANGED
+    end
+    failing.fail(object, text(NOW), ARGV[2] or '', kind.progress(object))
+    return UPDATED
+  end)
+end)

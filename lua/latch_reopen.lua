@@ -1,0 +1,23 @@
+-- Lets a failed barrier or wait group wait again. A timeout also moves the deadline of a barrier that still waits.
+-- KEY: object
+-- ARGV: request timeout detail
+-- REPLY: code next_change_ms phase reason
+-- GUARANTEE: the epoch and all finished work stay; no participant that failed before makes it fail again.
+
+operation('latch_reopen', GROWS, function()
+  local timeout = whole(2, 'timeout', 0)
+  return failing.once(USES, function(object, kind)
+    local phase = object.state.phase
+    if phase == 'Failed' or phase == 'Waiting' and timeout > 0 then
+      record(object, 'reopened', '', '', '', ARGV[3])
+      clear_fields(object, {'failed', 'reason'})
+      change(object, 'phase', 'Waiting')
+      change(object, 'reopened', text(NOW))
+      kind.resume(object, timeout)
+      return UPDATED
+    elseif phase == 'Waiting' and failing.is_eager(object) then
+      change(object, 'reopened', text(NOW)) -- the controller may not have reported the failure yet
+    end
+    return UNCHANGED
+  end)
+end)

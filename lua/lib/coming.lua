@@ -1,0 +1,49 @@
+-- The participants that a barrier or a wait group is known to wait for, and why some of them have failed.
+local coming = {}
+
+do
+  local SHOWN = 100
+
+  -- Returns the failure of a participant: its time, the arrivals that are lost for good, a sentence, and JSON.
+  function coming.failure(object, id)
+    local noted = notes.get(object, 'failure', id) or ''
+    local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
+    return at and {at = tonumber(at), lost = tonumber(lost), sentence = sentence, json = json}
+  end
+
+  -- Returns those whose work is not in the zset `counted`, failed ones first: each with id, name and failure.
+  function coming.list(object, counted, limit)
+    local list = {}
+    for _, row in ipairs(members(object.coming, 0, limit or SHOWN)) do
+      local id, name = string.match(row, '^([^\n]+)\n(.*)$')
+      if id and not participants.has(object, counted, id) then
+        local failure = coming.failure(object, id)
+        local done = failure and notes.count(object, 'pool', id) or 0 -- by any attempt
+        if failure then
+          failure.lost = failure.lost - done
+        end
+        list[#list + 1] = (done == 0 or failure.lost > 0) and {id = id, name = name, failure = failure} or nil
+      end
+    end
+    return list
+  end
+
+  -- Returns a sentence on the first participant that has failed, or nil.
+  function coming.trouble(object, counted)
+    local first = coming.list(object, counted, math.min(SHOWN, call('ZCOUNT', object.coming, '-inf', 0)))[1]
+    return first and first.failure and first.failure.sentence
+  end
+
+  -- Returns the `given` name of an id, else that of the pod which is known to arrive under it: a user arrives for it.
+  function coming.name(object, id, given)
+    if given ~= '' then
+      return given
+    end
+    for _, row in ipairs(members(object.coming, 0, SHOWN)) do
+      if string.sub(row, 1, #id + 1) == id .. '\n' then
+        return string.sub(row, #id + 2)
+      end
+    end
+    return ''
+  end
+end

@@ -1,0 +1,43 @@
+-- Shared by the latches that participants can fail: barriers and wait groups. Each adds itself to `failing.kinds`, with
+--   counted: the name of the zset of finished work       progress(object): count, target, and a note for waiters
+--   resume(object, timeout): after a reopening            is_blocked(object, lost, living): true if it cannot open
+local failing = {kinds = {}}
+
+-- Returns the latch that the call is routed by, up to date, and its kind.
+function failing.latch(use)
+  local kind = failing.kinds[string.match(id_of(KEY), '^%a+')]
+  if not kind then
+    error('KONDUCTOR the key must be that of a barrier or a wait group, got ' .. KEY)
+  end
+  local object = latch_for(use, kind)
+  kind.advance(object)
+  return object, kind
+end
+
+-- Ends all waits with a reason.
+function failing.fail(object, moment, reason, count, target)
+  change(object, 'phase', 'Failed')
+  change(object, 'failed', moment)
+  change(object, 'reason', reason)
+  end_waits(object)
+  record(object, 'failed', '', '', text(count), reason)
+  tell(object, 'failed', object.state.cycle, count, target, reason)
+end
+
+-- True if the latch fails when it cannot open any more. A key that an earlier release has made lacks the field.
+function failing.is_eager(object)
+  return call('HGET', object.parent or object.meta, 'onfailure') == 'Fail'
+end
+
+-- Runs `act`, which returns a code, once for the request in ARGV[1]. Returns the reply.
+function failing.once(use, act)
+  local object, kind = failing.latch(use)
+  if not object.epoch then
+    return {ABSENT, -1, '', ''}
+  end
+  local code = (answered(object, ARGV[1]) or {})[1] or act(object, kind)
+  remember(object, ARGV[1], code)
+  finish(object)
+  local phase = object.state.phase
+  return {code, until_moment(kind.deadline(object)), phase, phase == 'Failed' and object.state.reason or ''}
+end
