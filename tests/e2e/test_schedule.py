@@ -66,8 +66,13 @@ def token(namespace: Namespace, name: str) -> int:
 def kill_controller() -> None:
     """Kill the active replica of the controller."""
     system = Namespace(SYSTEM)
-    active = system.get("semaphore/konductor-controller")["status"]["holders"][0]["holder"]
-    system("delete", f"pod/{active}", "--force", "--grace-period=0")
+
+    def active() -> list[str]:
+        listed = system.get("semaphore/konductor-controller")["status"].get("holders", [])
+        return [each["holder"] for each in listed if system.there(f"pod/{each['holder']}")]
+
+    eventually(active, "a replica has taken over from the one that was killed before")
+    system("delete", f"pod/{active()[0]}", "--force", "--grace-period=0")
 
 
 @contextmanager
@@ -193,6 +198,7 @@ def test_a_pod_whose_node_is_lost_before_it_starts_gives_its_permit_back_when_it
     try:
         status = {"status": {"capacity": amounts, "allocatable": amounts, "conditions": [ready]}}
         kubectl("patch", f"node/{node}", "--subresource=status", "--type=merge", "-p", json.dumps(status))
+        kubectl("cordon", node)  # else the next pod may be scheduled there too
         lost = on(gpu_job("lost"), node)
         lost["spec"]["tolerations"] = [{"operator": "Exists"}]
         namespace.apply(lost)
