@@ -112,6 +112,9 @@ class SentinelSet:
             with replica.client() as client:
                 client.replicaof("127.0.0.1", str(master.port))
         until(lambda: all(role(r)[3] == "connected" for r in replicas), "the replicas follow the master", timeout=20)
+        with master.client() as client:  # after a diskless sync, writes only flow once the replica has acknowledged it
+            client.publish("started", "")
+            assert client.wait(len(replicas), 5_000) == len(replicas)
         watch = [
             f"monitor {SERVICE} 127.0.0.1 {master.port} 1",
             f"down-after-milliseconds {SERVICE} 500",
