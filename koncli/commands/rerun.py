@@ -117,7 +117,7 @@ def _apply(app: App, api: JobApi, plan: Plan, timeout: str | None) -> None:
         api.check(job, manifest)
     for job, _ in jobs:
         api.delete(job)
-    for status in plan.reopen:
+    for status in (*plan.at_risk, *plan.reopen):
         named = app.named(status.ref)
         if status.kind is Kind.BARRIER:
             client.barrier(**named).reopen(timeout)

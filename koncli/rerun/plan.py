@@ -23,6 +23,8 @@ class Plan:
     reopen: list[Status] = field(default_factory=list)
     start: list[tuple[Stage, set[int]]] = field(default_factory=list)
     left: dict[str, str] = field(default_factory=dict)
+    at_risk: list[Status] = field(default_factory=list)
+    """Objects with `onFailure: Fail` that have not failed yet: the controller may be about to report a failed Job."""
 
 
 class Planner:
@@ -52,6 +54,8 @@ class Planner:
                 plan.left[failure.job] = "has failed too, and needs a rerun of its own"
         due = [each for each in found.values() if getattr(each, "phase", "") == "Failed"]
         plan.reopen = sorted(due, key=lambda each: isinstance(each, GateStatus))  # gates depend on the others
+        eager = (each for each in found.values() if getattr(each.spec, "on_failure", "") == "Fail")
+        plan.at_risk = [each for each in eager if getattr(each, "phase", "") == "Waiting"]
         return plan
 
     def _statuses(self, refs: Collection[ObjectRef], run: str) -> dict[ObjectRef, Status]:

@@ -36,6 +36,8 @@ log = logging.getLogger(__name__)
 
 RETRY: Final = 60.0
 """Seconds between two reports to an object that does not exist or cannot open, in case a change was not noticed."""
+LIST_SPACING: Final = 1.0
+"""Seconds between two lists of who is missing at one object. A list costs Redis time for each pod."""
 
 
 class Arrivals:
@@ -50,10 +52,16 @@ class Arrivals:
         self._blocked = blocked
         self._epochs = Epochs(api, store)
         self._queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._work, workers=8, group=attrgetter("namespace"), outages=(Unavailable, ApiUnavailable)
+            self._work,
+            workers=8,
+            spacing=0.02,
+            longest_spacing=0.1,
+            group=attrgetter("namespace"),
+            outages=(Unavailable, ApiUnavailable),
         )
         self._unreported: set[ObjectRef] = set()
         self._seen_epochs: dict[ObjectRef, str] = {}
+        self._listed_at: dict[ObjectRef, float] = {}
         self._absent_since: dict[ObjectRef, float] = {}
         self._seen_running: set[str] = set()
         """The pods that had not ended when this replica became active: they count in the epoch that they find."""
@@ -127,17 +135,26 @@ class Arrivals:
         pods = self._pods_at(place, is_keyed=parent is None or parent.key_ttl_ms > 0)
         for pod, _ in pods:
             await self._ledger.fetch_job(pod)
-        lost = None if parent is None else await self._report(place, parent, pods)
-        await self._blocked.note(place, lost or 0)
+        try:
+            pause = None if parent is None else await self._report(place, parent, pods)
+        except NotFound:
+            pause = None
+        except InvalidInput:  # a wrong or a missing key, of which the pods are told when they arrive
+            pause = 0.0
+        if pause:
+            return pause
         self._unreported.discard(place)
-        if lost is None and pods:
-            await self._tell_absence(place, pods)
-            return RETRY
+        if pause is None:
+            await self._blocked.note(place, 0)
+            if pods:
+                await self._tell_absence(place, pods)
+                return RETRY
         self._absent_since.pop(place, None)
         if not pods:
+            self._listed_at.pop(place, None)
             self._epochs.forget(place)
             self._queue.forget(place)
-        return RETRY if lost else None
+        return RETRY if place in self._blocked else None
 
     def _pods_at(self, place: ObjectRef, *, is_keyed: bool) -> list[tuple[Attempt, Goal]]:
         """Return the pods of one key. The pods of all runs arrive at an object that is not keyed."""
@@ -148,28 +165,30 @@ class Arrivals:
         goals = (item for each in chosen for item in each.items())
         return [(self._ledger.pods.items[uid], goal) for uid, goal in goals if is_keyed or goal.object == place.id]
 
-    async def _report(self, place: ObjectRef, parent: upkeep.Epoch, pods: list[tuple[Attempt, Goal]]) -> int | None:
-        """Return the arrivals without which the object cannot open; None if an arrival has found no object."""
+    async def _report(self, place: ObjectRef, parent: upkeep.Epoch, pods: list[tuple[Attempt, Goal]]) -> float:
+        """Return the seconds until the rest may be reported, or 0. Raises `NotFound`, `InvalidInput`."""
         keys = keys_of(place)
         own = await self._store.run(upkeep.epoch_of(keys)) if place.key else parent
         start = await self._epochs.start(place, own, parent)
         found = roster(pods, self._ledger.jobs, start.at_ms)
-        try:
-            for each in found.done:
-                if each.goal.object not in self._settled[each.pod.uid]:
-                    await self._arrive(place, each, start)
+        for each in found.done:
+            if each.goal.object not in self._settled[each.pod.uid]:
+                await self._arrive(place, each, start)
+                self._settled[each.pod.uid].add(each.goal.object)
+        for each in found.left:
+            if each.goal.object not in self._settled[each.pod.uid]:
+                await self._store.run(barriers.withdraw(keys, each.who, each.pod.uid))
+                if each.pod.is_over:  # else its container may still arrive
                     self._settled[each.pod.uid].add(each.goal.object)
-            for each in found.left:
-                if each.goal.object not in self._settled[each.pod.uid]:
-                    await self._store.run(barriers.withdraw(keys, each.who, each.pod.uid))
-                    if each.pod.is_over:  # else its container may still arrive
-                        self._settled[each.pod.uid].add(each.goal.object)
-            flow = upkeep.report(keys, found.expected.values(), found.unlisted, own.id if own else "")
-            return await self._store.run(flow) or 0
-        except NotFound:
-            return None
-        except InvalidInput:  # a wrong or a missing key, of which the pods are told when they arrive
-            return 0
+        now = asyncio.get_running_loop().time()
+        if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING - now) > 0:
+            return pause
+        lost = await self._store.run(
+            upkeep.report(keys, found.expected.values(), found.unlisted, own.id if own else "")
+        )
+        self._listed_at[place] = now
+        await self._blocked.note(place, lost or 0)
+        return 0.0
 
     async def _arrive(self, place: ObjectRef, entry: Entry, start: Start) -> None:
         """Arrive for a pod. Raises `NotFound`.
