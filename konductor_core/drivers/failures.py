@@ -128,7 +128,11 @@ _BY_TEXT: Final[tuple[tuple[str, _Kind], ...]] = (
     ("certificate is not yet valid", _Kind("has a certificate that is not valid yet", "is the clock right here?")),
     (
         "CERTIFICATE_VERIFY_FAILED",
-        _Kind("has a certificate that is not trusted here", "set KONDUCTOR_REDIS_CA_FILE to the CA that signed it"),
+        _Kind(
+            "has a certificate that is not trusted here",
+            "set KONDUCTOR_REDIS_CA_FILE to the CA that signed it; in a pod, set KONDUCTOR_REDIS_CA from the key "
+            "ca.crt of the Secret konductor-connection",
+        ),
     ),
     ("PROTOCOL_VERSION", _Kind("speaks no version of TLS that this client takes", "see ssl_min_version in the URL")),
     ("_ALERT_", _CLIENT_CERTIFICATE),

@@ -260,9 +260,8 @@ class Annotation(StrEnum):
         "connect",
         "names of containers, several with commas; `*` or `none`",
         (
-            "The pod's own containers that get the connection to Redis, for `koncli` and the library. By default these "
-            "are all containers of a pod that asks for nothing else, and in any other pod those whose image, command, "
-            "arguments or variables name koncli or Konductor."
+            "The pod's own containers that get the connection to Redis, for `koncli` and the library. By default all "
+            "of them, unless the chart's value `webhook.connect` narrows that."
         ),
         "load, report",
     )

@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.pods.annotations import PREFIX, SYSTEM_NAMESPACE, WEBHOOK
-from tests.e2e.cluster import PATIENCE, Document, kubectl, pod
+from tests.e2e.cluster import PATIENCE, Document, environment, kubectl, pod
 from tests.e2e.test_objects import barrier, semaphore
 from tests.servers import until
 
@@ -122,3 +122,24 @@ def test_the_certificate_is_made_again_if_its_secret_is_lost(namespace: Namespac
     assert kubectl("get", "mutatingwebhookconfiguration", WEBHOOK, "-o", shown) == bundle
     namespace.apply(annotated("after", "true", api="true"))
     ended(namespace, "after")
+
+
+def test_an_app_that_does_not_name_konductor_has_the_connection_and_its_pods_identity(namespace):
+    namespace("create", "configmap", "own", "--from-literal=NODE_NAME=mine")
+    namespace.apply({"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {"name": "m"}, "spec": {}})
+    app = annotated("app", 'echo "$POD_NAME $POD_NAMESPACE $POD_UID $NODE_NAME"; env', acquire_mutex="m")
+    (container,) = app["spec"]["containers"]
+    app["spec"]["containers"].append({**container, "name": "own", "envFrom": [{"configMapRef": {"name": "own"}}]})
+    namespace.apply(app)
+    namespace("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/app", "--timeout=60s")
+    made, said = namespace.get("pod/app"), namespace("logs", "app", "--container=main")
+    assert said.splitlines()[0] == f"app {namespace.name} {made['metadata']['uid']} {made['spec']['nodeName']}"
+    assert "KONDUCTOR_REDIS_URL=rediss://" in said
+    assert namespace("logs", "app", "--container=own").splitlines()[0].split() == ["mine"]
+
+
+def test_a_pod_that_takes_only_the_url_from_the_secret_is_told_to_take_the_authority(namespace):
+    namespace("label", "namespace", namespace.name, "konductor.io/enabled-")
+    namespace.apply({"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {"name": "m"}, "spec": {}})
+    said = namespace.run("by-hand", "koncli mutex status m 2>&1 || true", env=environment()[:1])
+    assert "KONDUCTOR_REDIS_CA from the key ca.crt of the Secret konductor-connection" in said

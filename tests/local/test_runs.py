@@ -59,6 +59,7 @@ def test_containers_inherit_only_path_home_lang_and_term(local: Local) -> None:
             "KONDUCTOR_REDIS_URL",
         ),
         *("KONDUCTOR_NODE_NAME", "KONDUCTOR_POD_NAME", "KONDUCTOR_POD_NAMESPACE", "KONDUCTOR_POD_UID"),
+        *("NODE_NAME", "POD_NAME", "POD_NAMESPACE", "POD_UID"),
     }
 
 

@@ -29,6 +29,7 @@ IDENTITY = {
     "KONDUCTOR_POD_UID": "metadata.uid",
     "KONDUCTOR_NODE_NAME": "spec.nodeName",
 }
+PLAIN = {name.removeprefix("KONDUCTOR_"): path for name, path in IDENTITY.items()}
 WORK = "metadata.annotations['arrival.konductor.io/work']"
 ARRIVAL = {
     "KONDUCTOR_ARRIVAL_NAME": "metadata.name",
@@ -182,13 +183,13 @@ def test_the_apps_containers_see_the_grant_but_cannot_write_it_and_waits_alone_g
     found = injected({"acquire-semaphore": "s"}, containers=[container("one"), container("two")])
     for name in ("one", "two"):
         mounts = named(found, name)["volumeMounts"]
-        assert mounts == [{"name": "konductor-run", "mountPath": "/var/run/konductor", "readOnly": True}]
+        assert mounts == [FILES, {"name": "konductor-run", "mountPath": "/var/run/konductor", "readOnly": True}]
     assert found["spec"]["volumes"] == [
         {"name": "konductor-run", "emptyDir": {"medium": "Memory", "sizeLimit": "4Mi"}},
         {"name": "konductor-files", "secret": {"secretName": "konductor-connection", "optional": True}},
     ]
-    assert "volumeMounts" not in named(injected({"wait-barrier": "a"}), "app")
-    assert "volumes" not in injected({"arrive-barrier": "a"})["spec"]
+    assert "volumeMounts" not in named(injected({"wait-barrier": "a", "connect": "none"}), "app")
+    assert "volumes" not in injected({"arrive-barrier": "a", "connect": "none"})["spec"]
 
 
 def test_a_user_container_changes_in_nothing_but_variables_and_the_mount() -> None:
@@ -201,7 +202,7 @@ def test_a_user_container_changes_in_nothing_but_variables_and_the_mount() -> No
     assert {**found, "env": own["env"], "volumeMounts": own["volumeMounts"]} == own
     assert found["env"][0] == own["env"][0]
     assert found["volumeMounts"][0] == own["volumeMounts"][0]
-    assert env(found) == {"A": "1", **IDENTITY, **ARRIVAL}
+    assert env(found) == {"A": "1", **ENVIRONMENT, **PLAIN}
 
 
 def test_a_variable_that_a_container_sets_stays_and_its_own_redis_takes_no_part_of_ours() -> None:
@@ -222,11 +223,25 @@ def test_a_container_gets_no_variable_that_its_env_from_may_have_for_the_app() -
     assert all(name.startswith("KONDUCTOR_") for name in list(env(found))[1:])
 
 
+@pytest.mark.parametrize(
+    "prefixes, hidden", [(["DB_"], set()), (["DB_", "NODE_"], {"NODE_NAME"}), (["DB_", ""], set(PLAIN))]
+)
+def test_a_container_gets_the_plain_names_that_its_env_from_cannot_define(prefixes, hidden):
+    own = container(envFrom=[{"configMapRef": {"name": "settings"}, "prefix": each} for each in prefixes])
+    assert PLAIN.keys() - env(named(injected(containers=[own]), "app")).keys() == hidden
+
+
+def test_an_app_that_does_not_name_konductor_gets_the_connection_and_keeps_its_own_pod_name():
+    own = container(command=["python", "app.py"], env=[{"name": "POD_NAME", "value": "mine"}])
+    found = named(injected({"wait-barrier": "b"}, containers=[own]), "app")
+    assert env(found) == {**ENVIRONMENT, **PLAIN, "POD_NAME": "mine"}
+
+
 def test_a_pod_without_annotations_gets_the_variables_in_all_containers_and_the_label() -> None:
     sent = pod(initContainers=[container("own")], containers=[container("one"), container("two")])
     injection = admitted(sent)
     for name in ("own", "one", "two"):
-        assert env(named(dict(injection.pod), name)) == ENVIRONMENT
+        assert env(named(dict(injection.pod), name)) == {**ENVIRONMENT, **PLAIN}
         assert named(dict(injection.pod), name)["volumeMounts"] == [FILES]
     assert injection.warnings == ()
     assert injection.pod["metadata"] == {
@@ -246,13 +261,14 @@ def test_a_pod_without_annotations_gets_the_variables_in_all_containers_and_the_
         {"env": [{"name": "KONDUCTOR_NAMESPACE", "value": "etl"}]},
     ],
 )
-def test_in_a_pod_with_annotations_only_a_container_that_names_konductor_gets_the_connection(
+def test_by_the_strict_rule_only_a_container_that_names_konductor_gets_the_connection(
     own: dict[str, Any],
 ) -> None:
     other = container("other", command=["load", "--token=/var/run/konductor/grants/mutex-m/token"])
-    found = injected({"acquire-mutex": "m"}, containers=[container(**own), other])
+    sent = pod({"acquire-mutex": "m"}, containers=[container(**own), other])
+    found = dict(admitted(sent, replace(DEFAULTS, connect="detected")).pod)
     assert env(named(found, "app")).items() >= CONNECTION.items()
-    assert env(named(found, "other")) == {**IDENTITY, **ARRIVAL}
+    assert env(named(found, "other")) == {**IDENTITY, **PLAIN, **ARRIVAL}
 
 
 @pytest.mark.parametrize(
@@ -356,7 +372,8 @@ def test_the_pods_of_a_job_arrive_as_one_and_those_of_an_indexed_job_as_one_for_
     sent["metadata"]["labels"] = labels
     for name in ("app", "konductor-wait-barrier-a"):
         found = env(named(dict(admitted(sent).pod), name))
-        assert {key: found[key] for key in found if key not in {**CONNECTION, **IDENTITY}} == expected
+        found = {key: found[key] for key in found if key not in {**CONNECTION, **IDENTITY, **PLAIN}}
+        assert found == expected
         assert list(found)[-1] == "KONDUCTOR_ARRIVAL_ID"  # its value refers to those before it
 
 
@@ -385,7 +402,7 @@ def test_a_pod_that_waits_unscheduled_gets_one_scheduling_gate_beside_its_own() 
     found = injected({"wait-barrier": "a,b", "wait-mode": "schedule"}, schedulingGates=[{"name": "quota"}])
     assert found["spec"]["schedulingGates"] == [{"name": "quota"}, {"name": "konductor.io/wait"}]
     assert init_names(found) == []
-    assert "volumes" not in found["spec"]
+    assert [each["name"] for each in found["spec"]["volumes"]] == ["konductor-files"]
 
 
 def test_a_pod_that_acquires_unscheduled_gets_the_gate_and_the_container_that_continues_its_lease() -> None:

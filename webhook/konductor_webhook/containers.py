@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import re
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import CONNECTION_DIRECTORY, CONNECTION_SECRET, RUN_DIRECTORY
@@ -81,6 +81,7 @@ class Defaults:
     `redis_service` is its name if only the cluster's DNS knows that.
     `namespace` is the metadata of the pod's namespace, empty if unknown, and `limits` has its limits for containers.
     `wait_mode` applies to pods that name none. `windows` names semaphores of the namespace that have a window.
+    `connect` chooses the containers that get the connection in pods that name none.
     """
 
     image: str
@@ -93,6 +94,7 @@ class Defaults:
     limits: Limits = field(default_factory=Limits)
     wait_mode: WaitMode = "init"
     windows: frozenset[str] = frozenset()
+    connect: Literal["all", "detected"] = "all"
 
 
 def container_name(verb: str, each: Target) -> str:

@@ -22,7 +22,7 @@ from konductor_core.pods.annotations import (
     Annotation,
 )
 from konductor_core.values.participants import VARIABLES, participant_of
-from konductor_webhook.shapes import mapping, named, text, words
+from konductor_webhook.shapes import items, mapping, named, text, words
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -38,6 +38,7 @@ __all__ = [
     "NO_JOB",
     "PodJob",
     "environment",
+    "plain_identity",
     "uses_redis",
     "with_missing",
     "work_annotations",
@@ -89,6 +90,8 @@ _IDENTITY: Final = (
     _from_field("KONDUCTOR_NODE_NAME", "spec.nodeName"),
 )
 """The prefix protects the app's variables: `env` overrides equal names from `envFrom` and the image."""
+_PLAIN: Final = tuple({**each, "name": each["name"].removeprefix("KONDUCTOR_")} for each in _IDENTITY)
+"""The same without the prefix, for apps and for koncli of the first release."""
 
 
 def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
@@ -113,6 +116,12 @@ def environment(metadata: Json, wanted: Coordination) -> list[tuple[dict[str, An
     if wanted.run:
         groups.append((_from_field("KONDUCTOR_RUN", f"metadata.annotations['{Annotation.RUN}']"),))
     return [*groups, _arrival(metadata)]
+
+
+def plain_identity(container: Json, path: str) -> list[tuple[dict[str, Any], ...]]:
+    """Return `POD_NAME` and the like in groups of `with_missing`, except those that the `envFrom` may define."""
+    prefixes = tuple(text(each, "prefix", f"{path}envFrom.") for each in items(container, "envFrom", path))
+    return [(each,) for each in _PLAIN if not each["name"].startswith(prefixes)]
 
 
 _FIELDS: Final = {
@@ -155,16 +164,15 @@ It is for text in lower case: a pattern that begins with fixed letters is found 
 """
 
 
-def uses_redis(container: Json, wanted: Coordination, added: Collection[str], path: str) -> bool:
+def uses_redis(container: Json, wanted: Coordination, added: Collection[str], path: str, *, is_strict: bool) -> bool:
     """Return whether one of the pod's own containers gets the connection to Redis.
 
-    The annotation `connect` names those. Without it, all get it in a pod that asks for nothing, since it is there to
-    call koncli or the library. In other pods those get it that name one of them. `added` are the variables that the
-    webhook adds to all containers.
+    The annotation `connect` names those. Without it all get it, unless the rule `is_strict` and the pod asks for
+    something: then those get it that name koncli or Konductor. `added` are the variables that all containers get.
     """
     if wanted.connect is not None:
         return wanted.connect == ("*",) or container["name"] in wanted.connect
-    if not wanted.asks:
+    if not (is_strict and wanted.asks):
         return True
     own = [each for each in named(container, "env", path) if each["name"] not in added]
     place = f"{path}env."

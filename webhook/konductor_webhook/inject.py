@@ -5,7 +5,7 @@ A pod with annotations gets
 - its waits as init containers, or with `wait-mode: schedule` a scheduling gate;
 - after its own init containers: the acquire, the keeper as a native sidecar, the arrivals on start;
 - in all its containers: variables for the identity, and with a keeper the shared volume;
-- in the containers that need it: variables for the connection to Redis.
+- in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
 
 Any other pod gets the variables only. Each changed pod gets a label, by which the controller finds it. The webhook's
 configuration selects the pods. Pods of a Job are recognised by the labels and annotations of the Job controller. A
@@ -35,10 +35,18 @@ from konductor_core.work.jobs import ranges_of
 from konductor_webhook.checks import check_pod, dns_warnings, summary, unknown_containers, user_of, warnings_about
 from konductor_webhook.containers import FILES, FILES_MOUNT, VOLUME, Builder, resources_for, token_mounts
 from konductor_webhook.copies import as_copy
-from konductor_webhook.environment import CONNECTION, NO_JOB, environment, uses_redis, with_missing, work_annotations
+from konductor_webhook.environment import (
+    CONNECTION,
+    NO_JOB,
+    environment,
+    plain_identity,
+    uses_redis,
+    with_missing,
+    work_annotations,
+)
 from konductor_webhook.limits import fitted
 from konductor_webhook.meshes import PROXIES, mesh_warnings
-from konductor_webhook.placement import place, with_mount, with_volume
+from konductor_webhook.placement import is_ours, place, with_mount, with_volume
 from konductor_webhook.shapes import items, mapping, named
 
 if TYPE_CHECKING:
@@ -94,7 +102,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
     plain = {name: value for name, value in plain.items() if name not in {WORK, POOL}} | work_annotations(metadata, job)
     variables = environment({**metadata, "annotations": plain}, wanted)
-    connected = _with_variables(spec, wanted, variables)
+    connected = _with_variables(spec, wanted, variables, defaults)
     if not wanted.asks:
         warned = tuple(f"konductor: {each}" for each in unknown_containers(wanted, spec))
         return Injection(_with(pod, plain, _with_volumes(connected)), wanted, warned)
@@ -164,15 +172,18 @@ def _with(pod: Json, annotations: Json, spec: Json) -> Json:
     return {**pod, "metadata": {**metadata, **changed}, "spec": spec}
 
 
-def _with_variables(spec: Json, wanted: Coordination, variables: Sequence[tuple[dict[str, Any], ...]]) -> Json:
+def _with_variables(
+    spec: Json, wanted: Coordination, variables: Sequence[tuple[dict[str, Any], ...]], defaults: Defaults
+) -> Json:
     """Return the spec with these variables in all containers but those of meshes, and the connection where needed."""
     added = {variable["name"] for group in variables for variable in group}
 
     def connected(container: Json, path: str) -> Json:
         if container["name"] in PROXIES:
             return container
-        known = with_missing(container, variables, path)
-        if not uses_redis(container, wanted, added, path):
+        plain = () if is_ours(container) else plain_identity(container, path)
+        known = with_missing(container, [*variables, *plain], path)
+        if not uses_redis(container, wanted, added, path, is_strict=defaults.connect == "detected"):
             return known
         found = with_missing(known, [CONNECTION], path)
         return known if found is known else with_mount(found, FILES_MOUNT)

@@ -65,6 +65,13 @@ def _option(name: str, variable: str, text: str, **more: Any) -> Callable[[_Comm
     type=click.Choice(("init", "schedule")),
 )
 @_option(
+    "--connect",
+    "KONDUCTOR_CONNECT",
+    "Containers of annotated pods that get the connection by default: all, or those that name koncli.",
+    default="all",
+    type=click.Choice(("all", "detected")),
+)
+@_option(
     "--redis-url",
     "KONDUCTOR_REDIS_URL",
     "URL of Redis. The webhook only uses its port, in warnings about service meshes.",
@@ -110,6 +117,7 @@ def command(log_level: str, log_format: str, **options: Any) -> None:  # noqa: A
         resources=tuple(Amount.parse(each, "--resources") for each in options["resources"].split(",")),
         run_as_user=_user(options["run_as_user"]),
         wait_mode=options["wait_mode"],
+        connect=options["connect"],
         **_redis(options["redis_url"]),
     )
     namespace = check_namespace(options["namespace"], "--namespace")

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from konductor_webhook.shapes import Json
 
-__all__ = ["place", "with_mount", "with_volume"]
+__all__ = ["is_ours", "place", "with_mount", "with_volume"]
 
 RUN_MOUNT: Final = {"name": VOLUME_NAME, "mountPath": RUN_DIRECTORY, "readOnly": True}
 
@@ -42,7 +42,7 @@ def place(spec: Json, before: Sequence[Json], after: Sequence[Json], first: Sequ
     present: dict[str, Json] = {}
     own: list[Json] = []
     for container in named(spec, "initContainers", "spec."):
-        if not _is_ours(container):
+        if not is_ours(container):
             _refuse_name(container, ours)
             own.append(container)
         elif container["name"] in ours:
@@ -67,7 +67,7 @@ def place(spec: Json, before: Sequence[Json], after: Sequence[Json], first: Sequ
     ]
 
 
-def _is_ours(container: Json) -> bool:
+def is_ours(container: Json) -> bool:
     """Return whether Konductor added the container. Another webhook may have put a wrapper before its program."""
     path = "spec.initContainers."
     program = [*words(container, "command", path), *words(container, "args", path)]
