@@ -142,6 +142,7 @@ class Controller:
             notices=notices,
             settings=settings.redis,
             tenancy=settings.tenancy,
+            scripts=settings.script_rights,
         )
         self.sweep = Sweep(view, api, store, self.faults, add=add, interval=settings.resync_ms / 1000)
         self.leader = Leader(store, self._redis, self._work)

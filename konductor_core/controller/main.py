@@ -13,6 +13,7 @@ from typing import Any, Final
 import click
 
 from konductor_core import __version__
+from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.controller.settings import (
     DEFAULT_LISTEN,
     DEFAULT_OBJECTS,
@@ -88,6 +89,15 @@ LIBRARY_LEVELS: Final = {
     envvar="KONDUCTOR_TENANCY",
     show_default=True,
     help="Redis user of a namespace: its own, or the controller's. [KONDUCTOR_TENANCY]",
+)
+@click.option(
+    "--script-rights",
+    metavar="WHO",
+    default="keep",
+    envvar="KONDUCTOR_SCRIPT_RIGHTS",
+    show_default=True,
+    help="Namespaces that may send Lua scripts, as the first release does: keep (those that may now), none, all, or "
+    "names with commas. [KONDUCTOR_SCRIPT_RIGHTS]",
 )
 @click.option(
     "--redis-policy",
@@ -180,6 +190,7 @@ def _settings(options: dict[str, Any]) -> ControllerSettings:
         resync_ms=resync_ms(options["resync"]),
         workers=options["workers"],
         tenancy=options["tenancy"],
+        script_rights=ScriptRights.parse(options["script_rights"]),
         metrics_objects=options["metrics_objects"],
         redis_policy=options["redis_policy"],
         redis_tls=options["redis_tls"],

@@ -75,7 +75,7 @@ class RedisUsers:
         await self._save()
 
     async def sends_scripts(self, namespace: str) -> bool:
-        """Return whether a namespace's user may send scripts: a release before Redis Functions has created it."""
+        """Return whether a namespace's user may send scripts on any server."""
         return any("+eval" in user["commands"].split() for user in await self._found(namespace))
 
     async def _found(self, namespace: str) -> list[dict[str, Any]]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
+from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.durations import MINUTE, SECOND, to_ms
 
@@ -19,6 +20,7 @@ SHORTEST_RESYNC: Final = 10 * SECOND
 DEFAULT_RESYNC: Final = 10 * MINUTE
 DEFAULT_OBJECTS: Final = 5_000
 DEFAULT_LISTEN: Final = "0.0.0.0:8080"
+DEFAULT_SCRIPT_RIGHTS: Final = ScriptRights()
 _AMOUNT: Final = re.compile(r"(\d{1,15})(%|[kmg]b?)?", re.ASCII)
 _UNITS: Final = {None: 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
 """The units of Redis' configuration."""
@@ -57,6 +59,7 @@ class ControllerSettings:
     resync_ms: int = DEFAULT_RESYNC
     workers: int = 8
     tenancy: Literal["isolated", "shared"] = "isolated"
+    script_rights: ScriptRights = DEFAULT_SCRIPT_RIGHTS
     metrics_objects: int = 1_000
     redis_policy: str = ""
     redis_tls: Literal["none", "given", "own"] = "none"

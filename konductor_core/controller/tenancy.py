@@ -39,7 +39,7 @@ from konductor_core.pods.annotations import (
     URL_KEY,
 )
 from konductor_core.settings.redis_url import parse_redis_url, with_user
-from konductor_core.values.durations import HOUR, MINUTE, SECOND, rfc3339, to_ms
+from konductor_core.values.durations import HOUR, SECOND, rfc3339, to_ms
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.network import RedisPolicy
     from konductor_core.controller.redis_tls import RedisTls
     from konductor_core.controller.redis_users import RedisUsers
+    from konductor_core.controller.script_rights import ScriptRights
     from konductor_core.controller.store import Store
     from konductor_core.controller.view import Namespace, Resource, View
     from konductor_core.kube_client import KubernetesClient
@@ -66,8 +67,6 @@ RARELY: Final = 20
 """Multiple of that for other namespaces: a watch reports each change of their Secrets."""
 OWNER_LABEL: Final = "app.kubernetes.io/managed-by"
 SHORTEST_PASSWORD: Final = 32
-ROLLOUT: Final = 10 * MINUTE
-"""Milliseconds in which a webhook of the release before may still inject its image into new pods."""
 END_MARGIN: Final = 0.05
 """Seconds after the end of a former password at which it is removed."""
 FORMER_TTL: Final = 24 * HOUR
@@ -82,7 +81,7 @@ def new_password() -> str:
 class _Login(NamedTuple):
     """The password of a namespace's user. Those before it are valid until `former_until_ms`, 0 if there are none.
 
-    With `scripts`, the user may send scripts: pods of a release before Redis Functions are left.
+    With `scripts`, the user may send scripts, as clients of the first release do.
     """
 
     password: str
@@ -117,6 +116,7 @@ class ConnectionSecrets:
         notices: Notices,
         settings: Settings,
         tenancy: Literal["isolated", "shared"],
+        scripts: ScriptRights,
     ) -> None:
         self._view = view
         self._api = api
@@ -128,8 +128,8 @@ class ConnectionSecrets:
         self._notices = notices
         self._settings = settings
         self._isolated = tenancy == "isolated"
+        self._scripts = scripts
         self._logins: dict[str, _Login] = {}
-        self._functions_since_ms = 0
         self._uids: dict[str, str] = {}  # of the namespaces that have a user, when it was created
         self._reported: dict[str, str] = {}
         self._queue: WorkQueue[str] = WorkQueue(self._work, workers=4, outages=(Unavailable, ApiUnavailable, NoRights))
@@ -147,7 +147,6 @@ class ConnectionSecrets:
         self._reported.clear()
         self._logins.clear()  # another replica may have created others meanwhile
         self._uids = await self._store.run(upkeep.users(self._store.system))
-        self._functions_since_ms = await self._store.run(upkeep.functions_since(self._store.system))
         with suppress(NoRights):  # `_repair` reports that
             for namespace in await self._users.namespaces() - self._view.namespaces.items.keys():
                 self._uids.setdefault(namespace, "deleted")
@@ -206,7 +205,7 @@ class ConnectionSecrets:
         self.problem = ""
         login = self._logins.get(namespace)
         if login is None or not login.former_until_ms:
-            is_settled = login is not None and not login.scripts and not self._tls.waits_for(namespace)
+            is_settled = login is not None and not self._tls.waits_for(namespace)
             return RARELY * SECRETS_INTERVAL if is_settled else SECRETS_INTERVAL
         left = (login.former_until_ms - await self._store.now_ms()) / SECOND
         return min(SECRETS_INTERVAL, max(0.0, left) + END_MARGIN)
@@ -234,7 +233,7 @@ class ConnectionSecrets:
             text = f"{CONNECTION_SECRET} was not created by Konductor and is not touched: delete it to get a new one"
             await self._report(namespace, "SecretNotOurs", text, secret["metadata"]["uid"])
             return
-        login = (await self._login(namespace, secret))._replace(scripts=await self._needs_scripts(namespace))
+        login = (await self._login(namespace, secret))._replace(scripts=await self._sends_scripts(namespace))
         if login != self._logins.get(namespace):
             if self._isolated:
                 await self._create_user(namespace, login)
@@ -273,13 +272,12 @@ class ConnectionSecrets:
                 await self._report(namespace, "NotRotated", str(error), secret["metadata"]["uid"])
         return known if known.former_until_ms > now_ms else _Login(known.password)
 
-    async def _needs_scripts(self, namespace: str) -> bool:
-        """Tell if a user could send scripts, and has pods left that do. No user gets that right again."""
-        if not self._isolated:
-            return False
+    async def _sends_scripts(self, namespace: str) -> bool:
+        """Tell if a namespace's user may send scripts. Nothing that its owner can write has a say in that."""
+        if not (self._isolated and self._scripts.keep):
+            return self._scripts.grants(namespace)
         known = self._logins.get(namespace)
-        could = known.scripts if known else await self._users.sends_scripts(namespace)
-        return could and self._view.has_connected_pod(self._functions_since_ms + ROLLOUT, namespace)
+        return known.scripts if known else await self._users.sends_scripts(namespace)
 
     async def _create(self, key: ObjectRef, content: dict[str, str], former_until: str | None) -> None:
         labels = {OWNER_LABEL: CONTROLLER, "app.kubernetes.io/part-of": "konductor"}

@@ -38,7 +38,6 @@ __all__ = [
     "count_waiter",
     "epoch_of",
     "expect",
-    "functions_since",
     "has_arrived",
     "has_awaited",
     "is_marked",
@@ -135,15 +134,6 @@ def users(system: str) -> Flow[dict[str, str]]:
     """Return the namespaces for which a Redis user was created, with the uid that each had then."""
     flat = yield Command(("HGETALL", layout.users(system)))
     return dict(flat) if isinstance(flat, dict) else dict(zip(flat[::2], flat[1::2], strict=True))
-
-
-def functions_since(system: str) -> Flow[int]:
-    """Return when a controller first used Redis Functions here, in ms. Pods from before that send scripts."""
-    found = yield Command(("GET", layout.functions(system)))
-    if found is None:
-        found = yield from now_ms(system)
-        yield Command(("SET", layout.functions(system), found))
-    return int(found)
 
 
 def note_user(system: str, namespace: str, uid: str) -> Flow[None]:
@@ -290,6 +280,7 @@ def arrive_once(
     *,
     exist_ms: int = 0,
     renames: bool = False,
+    replicas: int = 0,
 ) -> Flow[Arrived | Counted]:
     """Count an attempt at a barrier or in a wait group once in an epoch, even if a cyclic barrier has opened since.
 
@@ -299,7 +290,7 @@ def arrive_once(
     With `renames`, an arrival that a barrier has under its uid gets the ID of its work, which older clients compare.
     """
     if keys.kind is Kind.WAITGROUP:
-        return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request))
+        return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request, replicas=replicas))
     counted = yield Command(("ZSCORE", keys.cycles, Participant.of(arrival).uid))
     if counted is not None:
         return barriers.Arrived(
@@ -307,6 +298,12 @@ def arrive_once(
         )
     return (
         yield from barriers.arrive(
-            keys, arrival, exist_ms, name=name, request=request, ended="rename" if renames else "keep"
+            keys,
+            arrival,
+            exist_ms,
+            name=name,
+            request=request,
+            replicas=replicas,
+            ended="rename" if renames else "keep",
         )
     )

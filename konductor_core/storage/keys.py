@@ -19,7 +19,7 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   if it is missing, Redis has lost its data
     konductor:{ns}:mirrors                hash    object -> uid of the custom resource that mirrors it
     konductor:{ns}:namespaces             set     only where the controller runs: every namespace with a marker
-    konductor:{ns}:functions              string  only where the controller runs: when it first used functions
+    konductor:{ns}:functions              string  only where the controller runs: left by earlier releases, and not read
     konductor:{ns}:users                  hash    only where the controller runs: namespace with a Redis user -> the
                                                   uid of the namespace
     konductor:{ns}:written                string  only where the controller runs: shows that Redis accepts writes;
@@ -112,7 +112,6 @@ __all__ = [
     "awaited",
     "dirty",
     "everything",
-    "functions",
     "index",
     "marker",
     "mirrors",
@@ -177,11 +176,6 @@ def mirrors(namespace: str) -> str:
 def namespaces(system: str) -> str:
     """Return the set of all namespaces with a marker. It is in the controller's own namespace, `system`."""
     return _of(system, "namespaces")
-
-
-def functions(system: str) -> str:
-    """Return the key of the moment since which functions are used. It is in the controller's own namespace."""
-    return _of(system, "functions")
 
 
 def users(system: str) -> str:

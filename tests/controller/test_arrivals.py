@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from tests.servers import Server
 
 B = Kind.BARRIER
+ARRIVE = {B: "arrive-barrier", Kind.WAITGROUP: "done-waitgroup"}
 INDEX = "batch.kubernetes.io/job-completion-index"
 
 
@@ -259,3 +261,27 @@ async def test_two_active_controllers_count_a_pod_once_even_if_it_opened_a_cycle
         await asyncio.gather(*(store.run(upkeep.arrive_once(key, "uid", "pod/uid")) for store in (one, two)))
         status = await stage.konductor.barrier("rounds").status()
         assert (status.last_opened_cycle, status.arrived) == (1, 0)
+
+
+@pytest.mark.parametrize("kind, spec", [(B, {"expected": 2}), (Kind.WAITGROUP, {})])
+async def test_an_arrival_for_a_pod_waits_for_the_replicas(fresh_server, kind, spec):
+    master, replica = fresh_server(tcp=True, options={"repl-diskless-sync-delay": "0"}), fresh_server()
+    with replica.client() as client:
+        client.replicaof("127.0.0.1", str(master.port))
+
+    def waits():
+        with master.client() as client:
+            return client.info("commandstats").get("cmdstat_wait", {}).get("calls", 0)
+
+    async with Stage(master.url) as stage:
+        settings = stage.settings()
+        stage.settings = lambda: replace(settings, redis=settings.redis._replace(min_replicas=1))
+        async with stage.controller():
+            await stage.api.apply(kind, "b", spec)
+            await stage.shown("b", kind, observedGeneration=1)
+            if kind is Kind.WAITGROUP:
+                await stage.konductor.waitgroup("b").add()
+            await pods.new(stage, "p", metadata={"annotations": {f"konductor.io/{ARRIVE[kind]}": "b"}})
+            before = waits()
+            await pods.end(stage, "p")
+            await eventually(lambda: waits() > before, "the controller waits for the replica")

@@ -10,9 +10,9 @@ import pytest
 import redis
 
 from konductor_core import AsyncKonductor, Konductor
+from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.identity import Kind
-from tests.controller import pods
 from tests.controller.api import NAMESPACES, SECRETS
 from tests.controller.stage import Stage, eventually
 from tests.servers import Kind as ServerKind
@@ -261,32 +261,35 @@ async def take(k: AsyncKonductor) -> None:
     await (await k.semaphore("s").acquire(holder="waiting")).release()
 
 
-async def test_pods_of_a_release_before_functions_may_send_scripts_until_the_last_one_has_ended(
-    guarded: Server, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("konductor_core.controller.tenancy.SECRETS_INTERVAL", 0.2)
+async def test_script_rights_stay_until_the_administrator_ends_them_or_gives_them_back(guarded):
+    async def granted(choice):
+        async with stage.controller(script_rights=ScriptRights.parse(choice)) as controller:
+            await eventually(lambda: len(controller.connection_secrets._logins) == len(urls), "all have their rights")
+            with guarded.client() as admin:  # as a restart without an ACL file does
+                admin.execute_command("ACL", "DELUSER", "konductor-etl")
+            await connected(stage)
+            return {name for name, url in urls.items() if sends_scripts(url)}
+
     async with Stage(guarded.url) as stage:
+        await stage.api.add(NAMESPACES, "all")
         async with stage.controller():
-            await label(stage, "etl")
-            url = await connected(stage)
-        with guarded.client() as admin:  # as such a release leaves it
+            urls = {}
+            for name in ("etl", "all"):
+                await label(stage, name)
+                urls[name] = await connected(stage, name)
+                assert not sends_scripts(urls[name])
+        with guarded.client() as admin:  # as the first release leaves it
             admin.execute_command("ACL", "SETUSER", "konductor-etl", "+eval", "+evalsha", "+del")
-            admin.delete("konductor:{konductor-system}:functions")
-        reference = {"secretKeyRef": {"name": NAME, "key": "redis-url"}}
-        containers = [{"name": "app", "env": [{"name": "KONDUCTOR_REDIS_URL", "valueFrom": reference}]}]
-        created = {"creationTimestamp": "2026-01-01T00:00:00Z"}
-        await pods.new(stage, "old", spec={"containers": containers}, metadata=created)
-        async with stage.controller() as controller:
-            await eventually(lambda: "etl" in controller.connection_secrets._logins, "the user has its rights")
-            with redis.Redis.from_url(url) as old:
-                assert old.eval("return 1", 0) == 1
-                await pods.end(stage, "old")
-                await eventually(lambda: not sends_scripts(old), "the right is gone")
+        assert await granted("keep") == {"etl"}
+        assert await granted("none") == set()
+        assert await granted("all,") == {"all"}
+        assert await granted("all") == {"etl", "all"}
 
 
-def sends_scripts(client: redis.Redis) -> bool:
-    try:
-        client.eval("return 1", 0)
-    except redis.exceptions.NoPermissionError:
-        return False
+def sends_scripts(url: str) -> bool:
+    with redis.Redis.from_url(url) as client:
+        try:
+            client.eval("return 1", 0)
+        except redis.exceptions.NoPermissionError:
+            return False
     return True

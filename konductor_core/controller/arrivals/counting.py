@@ -204,7 +204,10 @@ class Arrivals:
             return  # an earlier release has counted it, and its Job is no longer there to say how
         try:
             # The pod's uid as request ID: a retry within a minute gets the first answer.
-            arrived = await self._store.run(upkeep.arrive_once(keys, who, f"pod/{pod.uid}", renames=not is_due))
+            request, replicas = f"pod/{pod.uid}", self._store.driver.replicas
+            arrived = await self._store.run(
+                upkeep.arrive_once(keys, who, request, renames=not is_due, replicas=replicas)
+            )
         except (BelowZero, InvalidInput) as error:  # the last one for a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
             await self._notices.tell(pod.key, pod.uid, "NotCounted", text)
