@@ -21,6 +21,7 @@ _TYPES: Final = {bool: "boolean", int: "integer", str: "string"}
 _PULL: Final = {"enum": ["Always", "IfNotPresent", "Never"]}
 _PORT: Final = {"type": "integer", "minimum": 1, "maximum": 65535}
 _TEXT: Final = {"type": "string"}
+_NAMESPACE: Final = {**_TEXT, "pattern": "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}
 _DIGEST: Final = {"pattern": "^(sha256:[0-9a-f]{64})?$"}
 _LABELS: Final = {"type": "object", "properties": {}, "additionalProperties": _TEXT}
 _OBJECTS: Final = {"type": "array", "items": {"type": "object"}}
@@ -30,9 +31,9 @@ _FREE: Final = {"type": "object", "properties": {}, "additionalProperties": True
 
 _MORE: Final[dict[str, dict[str, Any]]] = {
     "affinity": _FREE,
-    "apiServerPorts": {"minItems": 1, "items": _PORT},
+    "apiServerPorts": {"items": _PORT},
     "extraEnv": _OBJECTS,
-    "externalRedis.ports": {"minItems": 1, "items": _PORT},
+    "externalRedis.ports": {"items": _PORT},
     "image.digests.konductor": _DIGEST,
     "image.digests.slim": _DIGEST,
     "image.registry": {"minLength": 1},
@@ -54,6 +55,8 @@ _MORE: Final[dict[str, dict[str, Any]]] = {
     "pullSecrets": {"items": _TEXT},
     "webhook.sidecar.resources": {"minLength": 1},
     "webhook.sidecar.user": {"type": ["string", "integer"], "minimum": 1, "pattern": "^(none|[1-9][0-9]*)$"},
+    "webhook.connect": {"enum": ["all", "detected"]},
+    "controller.scriptRights": {"type": ["string", "array"], "pattern": "^(keep|none|all)$", "items": _NAMESPACE},
     "controller.quotas.connections": _QUOTA,
     "controller.quotas.memory": _QUOTA,
     "controller.quotas.objects": {"minimum": 1, "maximum": 1_000_000},

@@ -150,6 +150,8 @@ spec:
               value: "1000"
             - name: KONDUCTOR_TENANCY
               value: isolated
+            - name: KONDUCTOR_SCRIPT_RIGHTS
+              value: "keep"
             - name: KONDUCTOR_REDIS_MAXMEMORY
               value: "512mb"
             - name: KONDUCTOR_MEMORY_QUOTA

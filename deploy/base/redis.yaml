@@ -23,6 +23,8 @@ data:
     appendonly yes
     appendfsync everysec
     save ""
+    # Commands in place of a snapshot, which an earlier version of the server could not read after a rollback.
+    aof-use-rdb-preamble no
     # A full Redis refuses writes instead of forgetting who holds what.
     maxmemory 512mb
     maxmemory-policy noeviction
@@ -4134,7 +4136,7 @@ spec:
         app.kubernetes.io/component: redis
         app.kubernetes.io/part-of: konductor
       annotations:
-        checksum/config: ea6d154b52269a86e1fa87faaed0080ebe8b0aa761de26d730b6545fb4aec2aa
+        checksum/config: 9374a8e8c88af796e6bebc6dd592f003af52f5fbb74e66fc038109a4f1a3d7be
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -4150,7 +4152,7 @@ spec:
           type: RuntimeDefault
       initContainers:
         - name: users
-          image: docker.io/valkey/valkey:8.1-alpine
+          image: docker.io/valkey/valkey:9.0-alpine
           imagePullPolicy: IfNotPresent
           command: [sh, /etc/redis/users.sh]
           env:
@@ -4175,7 +4177,7 @@ spec:
               mountPath: /data
       containers:
         - name: redis
-          image: docker.io/valkey/valkey:8.1-alpine
+          image: docker.io/valkey/valkey:9.0-alpine
           imagePullPolicy: IfNotPresent
           command: [redis-server, /etc/redis/redis.conf]
           env:

@@ -215,6 +215,8 @@ spec:
               value: "65532"
             - name: KONDUCTOR_WAIT_MODE
               value: init
+            - name: KONDUCTOR_CONNECT
+              value: all
             # Only its port is used: warnings about service meshes name it.
             - name: KONDUCTOR_REDIS_URL
               value: rediss://konductor-redis.konductor-system.svc:6380/0

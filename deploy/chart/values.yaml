@@ -5,6 +5,10 @@
 image:
   # The registry of both, with the path before their names.
   registry: ghcr.io/konductor
+  # Another name for `konductor`, with its registry and without a tag. It is pulled by tag.
+  full: ""
+  # Another name for `konductor-slim`, likewise.
+  slim: ""
   # The tag of both. Empty: the version of this chart, and its digests.
   tag: ""
   # The digests, sha256:..., that belong to the version of this chart. Published charts have them; empty, the tag counts.
@@ -34,6 +38,9 @@ controller:
   # isolated: each namespace has its own Redis user, confined to its keys. shared: all namespaces use the controller's
   # user, for a Redis that does not let it create users.
   tenancy: isolated
+  # Namespaces that may send Lua scripts, as koncli and the library of the first release do: keep, none, all, or a list of
+  # names. keep: those that may now, so none in a new installation. docs/security.md#scripts has the risk.
+  scriptRights: keep
   # The most that one namespace may take. While Redis is nearly full, the controller disables the Redis user of a namespace
   # above the first two; docs/security.md has the details. Both are a percentage or an amount; 0 is no quota.
   quotas:
@@ -43,7 +50,7 @@ controller:
     connections: 25%
     # Objects of Konductor. Those beyond this number are not created, and say so.
     objects: 5000
-  # Number of Redis replicas that must acknowledge a grant before it counts. 0: none.
+  # Number of Redis replicas that must acknowledge a grant or an arrival before it counts. 0: none.
   minReplicas: 0
   # Requests and limits of its container.
   resources:
@@ -78,6 +85,9 @@ webhook:
   # How pods wait and acquire that have no annotation konductor.io/wait-mode: init, in init containers, or schedule,
   # before they are scheduled. docs/how-injection-works.md says which is better when.
   waitMode: init
+  # Containers that get the connection to Redis in a pod that waits, acquires or arrives, and has no annotation
+  # konductor.io/connect: all, or detected, those whose image, command, arguments or variables name koncli or Konductor.
+  connect: all
   # The containers that it adds to pods.
   sidecar:
     # Requests and limits of each container, as resource=request:limit. The annotation konductor.io/resources overrides
@@ -115,7 +125,7 @@ redis:
   # Install it.
   enabled: true
   # Its image: Redis 7.0 to 8, or Valkey 7.2 to 9.
-  image: docker.io/valkey/valkey:8.1-alpine
+  image: docker.io/valkey/valkey:9.0-alpine
   # Pull policy: Always, IfNotPresent or Never.
   imagePullPolicy: IfNotPresent
   # The user and group ID of its process and its volume.
@@ -170,7 +180,7 @@ externalRedis:
   # Use `tls.crt` and `tls.key` of that Secret as the controller's client certificate. Redis must still accept the
   # users' pods, which have no certificate.
   clientCertificate: false
-  # Its ports, for the network policy, including those of Sentinel and of all cluster nodes.
+  # Its ports, for the network policy, including those of Sentinel and of all cluster nodes. Empty: all ports.
   ports: [6379, 6380, 26379]
 
 crds:
@@ -204,7 +214,7 @@ networkPolicy:
   # Network policy peers that may read the metrics, which name all objects.
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
-  # Ports on which pods reach the API server.
+  # Ports on which pods reach the API server. Empty: all ports.
   apiServerPorts: [443, 6443, 8443, 16443]
 
 metrics:

@@ -11,6 +11,8 @@ import yaml
 
 import konductor_core.controller.main
 import konductor_webhook.main
+from konductor_core import __version__
+from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.pods.annotations import REDIS_CERTIFICATE
 from konductor_core.settings.config import IN_CLUSTER_URL
 from tests import needs
@@ -85,6 +87,8 @@ def test_a_digest_pins_an_image_until_another_tag_is_chosen() -> None:
         "controller.replicas=0",
         "controller.replicas=two",
         "controller.tenancy=each",
+        "controller.scriptRights=etl",
+        "webhook.connect=none",
         "redis.maxmemory=lots",
         "redis.userId=0",
         "image.pullPolicy=always",
@@ -95,6 +99,37 @@ def test_a_bad_value_is_refused_by_its_name(setting: str) -> None:
     done = run("helm", "template", "konductor", str(CHART), "--set", setting)
     assert done.returncode != 0
     assert re.split(r"[.=]", setting)[1] in done.stderr
+
+
+def test_images_with_names_of_their_own_are_pulled_by_tag():
+    digest = "sha256:" + "0" * 64
+    made = render("", "image.full=example.org/a", "image.slim=example.org/b", f"image.digests.konductor={digest}")
+    controller, webhook = (containers(pods(made)[f"konductor-{name}"]) for name in ("controller", "webhook"))
+    assert {each["image"] for each in (*controller, *webhook)} == {f"example.org/a:{__version__}"}
+    assert {"name": "KONDUCTOR_SIDECAR_IMAGE", "value": f"example.org/b:{__version__}"} in webhook[0]["env"]
+
+
+def test_an_empty_list_of_ports_allows_all_ports():
+    needs.program("helm")
+    own = ("--set", "redis.enabled=false,externalRedis.secretName=s")
+    made = documents(template(CHART, *own, "--set-json", "externalRedis.ports=[],networkPolicy.apiServerPorts=[]"))
+    assert named(made, "NetworkPolicy", "konductor-controller")["spec"]["egress"][1:] == [{"ports": None}] * 2
+
+
+@pytest.mark.parametrize(
+    "value, rights",
+    [
+        ('"keep"', ScriptRights()),
+        ('"all"', ScriptRights(keep=False, everywhere=True)),
+        ("[]", ScriptRights(keep=False)),
+        ('["all"]', ScriptRights(keep=False, namespaces=frozenset({"all"}))),
+        ('["etl", "ml"]', ScriptRights(keep=False, namespaces=frozenset({"etl", "ml"}))),
+    ],
+)
+def test_the_controller_reads_the_script_rights_of_the_values(value, rights):
+    needs.program("helm")
+    made = documents(template(CHART, "--set-json", f"controller.scriptRights={value}"))
+    assert ScriptRights.parse(env(made)["KONDUCTOR_SCRIPT_RIGHTS"]) == rights
 
 
 def test_an_amount_can_be_a_number(tmp_path: Path) -> None:

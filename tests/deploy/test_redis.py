@@ -15,8 +15,8 @@ from konductor_core.certificates.material import Lifetimes, renewed
 from konductor_core.certificates.secret import now
 from konductor_core.storage import acl
 from konductor_core.storage.library import NAME
-from tests.deploy.rendering import named, render
-from tests.servers import executable, free_port, until
+from tests.deploy.rendering import containers, named, pods, render
+from tests.servers import executable, free_port, until, version
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -122,6 +122,35 @@ def test_it_keeps_what_it_holds_and_its_users_when_the_pod_and_the_password_are_
         assert tenant.get("konductor:{team-a}:index") == "kept"
     with pod.client("default", "first") as client, pytest.raises(redis.AuthenticationError):
         client.ping()
+
+
+def test_the_tests_run_the_major_version_of_the_charts_valkey():
+    (image,) = {each["image"] for each in containers(pods(render())["konductor-redis"])}
+    assert image.partition("valkey/valkey:")[2].split(".")[0] == version("valkey").split(".")[0]
+
+
+def test_an_older_server_reads_the_volume_after_a_rollback(pod, fresh_server):
+    """Redis 7.0 is older than the Valkey of any release. The Valkey of the tests has no TLS."""
+    assert pod.run("users.sh", "first") == 0
+    lines = [
+        line.split(" ", 1) for line in pod.file("redis.conf").splitlines() if not line.startswith(("#", "tls", "port"))
+    ]
+    newer = fresh_server("valkey", options=dict(lines))
+    with newer.client(password="first") as admin:
+        admin.execute_command("ACL", "SETUSER", "team-a", "on", ">secret", *acl.tenant("team-a"))
+        admin.execute_command("ACL", "SAVE")
+        admin.function_load(pod.file("library.lua", "konductor-functions"))
+        with Konductor(f"unix://team-a:secret@{newer.socket}", namespace="team-a") as k:
+            k.semaphore("s").define(2)
+            tokens = {k.semaphore("s").acquire(ttl="1h").token}
+            admin.bgrewriteaof()
+            until(lambda: not admin.info("persistence")["aof_rewrite_in_progress"], "the file is rewritten")
+            tokens.add(k.semaphore("s").acquire(ttl="1h").token)
+    newer.kill()
+    pod.start("first")
+    url = f"rediss://team-a:secret@localhost:{pod.port}?ssl_ca_certs={pod.data / 'ca.crt'}"
+    with Konductor(url, namespace="team-a") as k:
+        assert {each.token for each in k.semaphore("s").status().holders} == tokens
 
 
 def test_the_password_is_on_the_volume_only_as_a_hash_that_nobody_else_can_read(pod: Pod) -> None:

@@ -6,7 +6,7 @@
   labels: {severity: critical}
   annotations:
     summary: Prometheus reads no replica of the controller
-    description: Pods continue to arrive, wait and acquire. Custom resources are not updated, and leases of dead pods end only at their TTL.
+    description: Pods continue to arrive, wait and acquire. Custom resources are not updated, and leases of dead pods end only at their TTL. If the replicas are ready, add the namespace of Prometheus to the chart's value networkPolicy.metricsFrom.
 - alert: KonductorNoActiveReplica
   expr: sum(konductor_active) == 0
   for: 2m

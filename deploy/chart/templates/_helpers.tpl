@@ -40,12 +40,13 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* An image of Konductor: the root, its name, its digest. A tag that was chosen counts more than the digest. */}}
+{{/* An image of Konductor: the root, its name, its digest, another name for it. A tag or a name that was chosen counts
+     more than the digest. */}}
 {{- define "konductor.image" -}}
 {{- $root := index . 0 }}
 {{- with $root.Values.image -}}
-{{ .registry }}/{{ index $ 1 }}:{{ .tag | default $root.Chart.AppVersion }}
-{{- if and (index $ 2) (not .tag) }}@{{ index $ 2 }}{{ end }}
+{{ index $ 3 | default (printf "%s/%s" .registry (index $ 1)) }}:{{ .tag | default $root.Chart.AppVersion }}
+{{- if and (index $ 2) (not .tag) (not (index $ 3)) }}@{{ index $ 2 }}{{ end }}
 {{- end }}
 {{- end }}
 

@@ -28,7 +28,7 @@ spec:
       initContainers:
         # Creates the password and the certificate of Redis if there are none; Redis' pod waits for them too.
         - name: password
-          image: {{ include "konductor.image" (tuple . "konductor" .Values.image.digests.konductor) }}
+          image: {{ include "konductor.image" (tuple . "konductor" .Values.image.digests.konductor .Values.image.full) }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [konductor-password, {{ .Values.redis.passwordSecret }}{{ if eq (include "konductor.redisTls" .) "own" }}, --certificate{{ end }}]
           env:
@@ -43,7 +43,7 @@ spec:
       {{- end }}
       containers:
         - name: controller
-          image: {{ include "konductor.image" (tuple . "konductor" .Values.image.digests.konductor) }}
+          image: {{ include "konductor.image" (tuple . "konductor" .Values.image.digests.konductor .Values.image.full) }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [konductor-controller]
           env:
@@ -66,6 +66,9 @@ spec:
               value: {{ .Values.controller.metricsObjects | int | quote }}
             - name: KONDUCTOR_TENANCY
               value: {{ .Values.controller.tenancy }}
+            - name: KONDUCTOR_SCRIPT_RIGHTS
+              {{- $rights := .Values.controller.scriptRights }}
+              value: {{ ternary (printf "%s," (join "," $rights)) $rights (kindIs "slice" $rights) | quote }}
             - name: KONDUCTOR_REDIS_MAXMEMORY
               value: {{ ternary (include "konductor.text" .Values.redis.maxmemory) "0" .Values.redis.enabled | quote }}
             - name: KONDUCTOR_MEMORY_QUOTA

@@ -200,6 +200,8 @@ redis.conf: |
   appendonly yes
   appendfsync everysec
   save ""
+  # Commands in place of a snapshot, which an earlier version of the server could not read after a rollback.
+  aof-use-rdb-preamble no
   # A full Redis refuses writes instead of forgetting who holds what.
   maxmemory {{ include "konductor.text" .Values.redis.maxmemory }}
   maxmemory-policy noeviction

@@ -28,7 +28,7 @@ spec:
       {{- include "konductor.podSecurity" 65532 | nindent 6 }}
       containers:
         - name: webhook
-          image: {{ include "konductor.image" (tuple . "konductor" .Values.image.digests.konductor) }}
+          image: {{ include "konductor.image" (tuple . "konductor" .Values.image.digests.konductor .Values.image.full) }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [konductor-webhook]
           env:
@@ -37,7 +37,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             - name: KONDUCTOR_SIDECAR_IMAGE
-              value: {{ include "konductor.image" (tuple . "konductor-slim" .Values.image.digests.slim) }}
+              value: {{ include "konductor.image" (tuple . "konductor-slim" .Values.image.digests.slim .Values.image.slim) }}
             - name: KONDUCTOR_SIDECAR_PULL_POLICY
               value: {{ .Values.image.pullPolicy }}
             - name: KONDUCTOR_SIDECAR_RESOURCES
@@ -46,6 +46,8 @@ spec:
               value: {{ include "konductor.text" .Values.webhook.sidecar.user | quote }}
             - name: KONDUCTOR_WAIT_MODE
               value: {{ .Values.webhook.waitMode }}
+            - name: KONDUCTOR_CONNECT
+              value: {{ .Values.webhook.connect }}
             {{- with .Values.webhook.clientCA }}
             - name: KONDUCTOR_WEBHOOK_CLIENT_CA
               value: {{ . | quote }}
