@@ -13,6 +13,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from konductor_core.deprecated import keep_former_modules
 from konductor_core.errors import (
     AlreadyDone,
     AlreadyWaiting,
@@ -139,6 +140,8 @@ _LAZY = {
     "WaitGroup": "handles._sync.latches",
 }
 """Imported when first used: each needs many modules."""
+
+keep_former_modules()
 
 if not TYPE_CHECKING:  # a type checker would take any name for one of these
 

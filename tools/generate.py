@@ -5,6 +5,7 @@
     konductor_core/storage/library.py    the library of Redis Functions
     …/_sync/       the handles and the keeper's ledger for threads; see tools/unasync.py
     deploy/        custom resource definitions, and all manifests for kubectl apply -k; see tools/deploy.py
+    tests/releases/surface.txt    gets the new entries of the public surface; see tools/surface/
 
 A generated file is never edited by hand. In the folders of `OWNED` there are no others. Of a few more files, only the
 project's version and address are written; see tools/stamps.py.
@@ -35,10 +36,13 @@ def rendered() -> dict[str, str]:
     from tools.deploy import manifests
     from tools.lua_library import library_module
     from tools.stamps import stamped
+    from tools.surface import cluster, entries, library, outputs, programs
     from tools.unasync import sync_modules
 
+    surface = entries.listed().union(*(each.entries() for each in (cluster, library, outputs, programs)))
     return {
         **stamped(),
+        entries.FILE: entries.as_text(surface),
         "docs/cli.md": reference(root, "koncli"),
         "docs/annotations.md": annotation_reference(),
         "konductor_core/storage/library.py": library_module(),

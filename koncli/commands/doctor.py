@@ -55,8 +55,9 @@ def doctor(app: App) -> None:
     """
     found, reached = _examine(app)
     verdict = worst(found.values())
+    checks = found | {"scripts": found["functions"]}  # its former name, for programs that look for it
     app.out.show(
-        lambda: {"verdict": verdict, "checks": [_document(name, finding) for name, finding in found.items()]},
+        lambda: {"verdict": verdict, "checks": [_document(name, finding) for name, finding in checks.items()]},
         lambda: _text(app, found, verdict),
         [verdict],
     )

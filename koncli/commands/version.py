@@ -14,10 +14,12 @@ if TYPE_CHECKING:
 def version(app: App) -> None:
     """Print the versions of koncli and Python. Needs no server."""
     import platform
+    from importlib.metadata import distributions
 
     from konductor_core import __version__
 
-    versions = {"koncli": __version__, "python": platform.python_version()}
+    redis = next((each.version for each in distributions(name="redis")), "none")
+    versions = {"koncli": __version__, "python": platform.python_version(), "redis-py": redis}
     app.out.show(
         lambda: versions,
         lambda: f"koncli {versions['koncli']} (python {versions['python']})",

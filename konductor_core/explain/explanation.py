@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
 from konductor_core.explain.chain import Chain, Link
 from konductor_core.explain.deadlock import Deadlock, find_deadlock
@@ -43,6 +44,12 @@ class Explanation:
     def deadlock_text(self) -> str:
         """The deadlock in a sentence; empty without one."""
         return "" if self.deadlock is None else deadlocked(self.deadlock, self.subject)
+
+    @property
+    def ring_text(self) -> str:
+        """The deprecated name of `deadlock_text`."""
+        warn_renamed("ring_text", "deadlock_text")
+        return self.deadlock_text
 
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON of `koncli explain`."""

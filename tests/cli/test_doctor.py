@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from tests.servers import Server
 
 NAMES = ["connection", "server", "topology", "memory", "persistence", "replicas", "clock", "rights", "channel"]
-NAMES += ["functions"]
+NAMES += ["functions", "scripts"]
 QUICK = {"KONDUCTOR_RETRIES": "0"}
 LASTING = {"appendonly": "yes"}
 

@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from konductor_core import flows, models
+from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import InvalidInput
 from konductor_core.handles._sync.base import Handle
 from konductor_core.handles.caller import keying, warn_uncounted
@@ -79,6 +80,7 @@ class Barrier(Handle):
         name: str | None = None,
         gang: bool = False,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
+        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Arrived:
         """Arrive under the ID `holder`, which counts once. Its default is that of this pod, thread or task.
@@ -91,7 +93,7 @@ class Barrier(Handle):
         flow = partial(
             flows.barriers.arrive,
             arrival=self._caller.participant(arrival, name),
-            exist_ms=to_ms(exist_timeout, what="exist_timeout"),
+            exist_ms=_exist_ms(exist_timeout, patience),
             replicas=self._driver.replicas,
             pod=self._caller.owner.uid if gang else "",
         )
@@ -130,6 +132,7 @@ class Barrier(Handle):
         *,
         timeout: Duration | None = None,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
+        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Opened:
         """Arrive, then wait for the cycle in which the arrival counts.
@@ -142,7 +145,7 @@ class Barrier(Handle):
             flows.barriers.arrive_and_wait,
             arrival=self._caller.participant(arrival),
             timeout_ms=timeout_ms(timeout),
-            exist_ms=to_ms(exist_timeout, what="exist_timeout"),
+            exist_ms=_exist_ms(exist_timeout, patience),
             leaves=self._caller.is_anonymous(holder),
             replicas=self._driver.replicas,
             who=self._caller.waiter(holder),
@@ -198,6 +201,7 @@ class WaitGroup(Handle):
         count: int = 1,
         name: str | None = None,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
+        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Counted:
         """Add a member, whose name counts once, or `count` members without a name.
@@ -207,7 +211,7 @@ class WaitGroup(Handle):
         """
         member, count = _members(member, count)
         who = self._caller.participant(member, name)
-        exist_ms = to_ms(exist_timeout, what="exist_timeout")
+        exist_ms = _exist_ms(exist_timeout, patience)
         flow = partial(flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms, replicas=self._driver.replicas)
         return self._run(flow, on_progress)
 
@@ -218,6 +222,7 @@ class WaitGroup(Handle):
         count: int = 1,
         name: str | None = None,
         exist_timeout: Duration = EXIST_TIMEOUT / 1000,
+        patience: Duration | None = None,
         on_progress: Notify | None = None,
     ) -> Counted:
         """Mark a member as done, or `count` members without a name. A name that was not added stands for one of those.
@@ -227,7 +232,7 @@ class WaitGroup(Handle):
         """
         member, count = _members(member, count)
         who = self._caller.participant(member, name)
-        exist_ms = to_ms(exist_timeout, what="exist_timeout")
+        exist_ms = _exist_ms(exist_timeout, patience)
         flow = partial(
             flows.waitgroups.done,
             member=who,
@@ -346,6 +351,14 @@ def _condition(given: Conditional) -> Condition:
     if isinstance(given, str):
         return models.Condition.parse(given)
     return models.Condition.from_dict(given, where="condition")
+
+
+def _exist_ms(exist_timeout: Duration, patience: Duration | None) -> int:
+    """Return how long to wait for an object to exist. `patience` is the deprecated name of `exist_timeout`."""
+    if patience is None:
+        return to_ms(exist_timeout, what="exist_timeout")
+    warn_renamed("patience=", "exist_timeout=", stacklevel=4)
+    return to_ms(patience, what="patience")
 
 
 def _members(member: str | None, count: int) -> tuple[str, int]:

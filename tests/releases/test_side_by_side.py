@@ -1,13 +1,11 @@
-"""The last release next to the present version, on one Redis, as docs/upgrades.md describes it."""
+"""Each release next to the present version, on one Redis, as docs/upgrades.md describes it."""
 
 from __future__ import annotations
 
-import io
+import asyncio
 import os
-import subprocess
-import zipfile
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -15,10 +13,11 @@ from konductor_core import Konductor
 from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE
 from konductor_core.values.identity import Kind
-from tests import needs
-from tests.cli.running import ROOT, Cli
+from tests.cli.running import Cli
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
+from tests.controller.test_tenancy import secret
+from tests.releases.conftest import FIRST
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -26,25 +25,6 @@ if TYPE_CHECKING:
 
     from tests.conftest import FreshServer
     from tests.servers import Server
-
-FIRST: Final = "d730d6c53162"
-"""Stands in for the last release while there is none: the state before the first one was prepared."""
-
-
-@pytest.fixture(scope="module")
-def past(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """Return a PYTHONPATH with the code of the last release."""
-    git = [needs.program("git"), "-C", str(ROOT)]
-    tags = subprocess.run([*git, "tag", "--merged", "--sort=-version:refname", "v*"], capture_output=True, check=False)
-    release = (tags.stdout.decode().split() or [FIRST])[0]
-    packages = ("konductor_core", "koncli", "sidecar", "webhook")
-    archive = subprocess.run([*git, "archive", "--format=zip", release, *packages], capture_output=True, check=False)
-    if archive.returncode:
-        needs.skip("the code of the last release", "git fetch --unshallow --tags")
-    folder = tmp_path_factory.mktemp("past")
-    with zipfile.ZipFile(io.BytesIO(archive.stdout)) as files:
-        files.extractall(folder)
-    return os.pathsep.join(str(folder / name) for name in ("", "sidecar", "webhook"))
 
 
 @contextmanager
@@ -82,7 +62,7 @@ def test_old_and_new_clients_share_locks_and_barriers_and_wake_each_other(
 
 
 def test_a_pod_whose_release_no_controller_has_loaded_says_so(
-    past: str, fresh_server: FreshServer, tmp_path: Path
+    release: str, past: str, fresh_server: FreshServer, tmp_path: Path
 ) -> None:
     server = fresh_server()
     with server.client() as admin:
@@ -91,11 +71,11 @@ def test_a_pod_whose_release_no_controller_has_loaded_says_so(
     with koncli(server.url.replace("unix://", "unix://etl:pw@"), past, tmp_path) as old:
         said = old.start("barrier", "status", "b").end()
     assert said.code == 5
-    assert "lacks the functions of this release" in said.err
+    assert ("does not allow this user" if release == FIRST else "lacks the functions of this release") in said.err
 
 
 async def test_the_controller_can_be_rolled_back_and_upgraded_again_while_locks_are_held(
-    past: str, any_server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    release: str, past: str, any_server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with Stage(any_server.url) as stage:
         for turn, path in enumerate(["", past, ""]):
@@ -112,4 +92,20 @@ async def test_the_controller_can_be_rolled_back_and_upgraded_again_while_locks_
                 controller.process.terminate()  # as a rollout does: a killed one would lead until its lease expires
                 await controller.ended()
     with any_server.client(decode_responses=True) as admin:
-        assert len(admin.function_list(library="konductor_*")) > 2, "those of both versions, and the reserve"
+        assert len(admin.function_list(library="konductor_*")) > 1 + (release != FIRST), "the reserve, and each version"
+
+
+async def test_a_pod_with_the_koncli_of_the_release_works_after_the_upgrade(past, fresh_server, tmp_path, monkeypatch):
+    async with Stage(fresh_server(options={"requirepass": "sesame"}).url) as stage:
+        monkeypatch.setenv("PYTHONPATH", past)
+        async with process(stage, tmp_path) as controller:
+            await stage.api.apply(Kind.MUTEX, "m", {})
+            await eventually(lambda: secret(stage), "the namespace is connected", 60)
+            url = secret(stage)["redis-url"]
+            controller.process.terminate()
+            await controller.ended()
+        async with stage.controller() as controller:
+            await eventually(lambda: "etl" in controller.connection_secrets._logins, "the user has its rights")
+            with koncli(url, past, tmp_path) as old:
+                assert (await asyncio.to_thread(old.start("mutex", "lock", "m", "--holder", "old").end)).code == 0
+            await stage.shown("m", Kind.MUTEX, holder="old")

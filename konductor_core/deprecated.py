@@ -1,0 +1,89 @@
+"""Import paths of earlier releases, and the warning about a former name."""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from importlib.machinery import ModuleSpec
+    from types import ModuleType
+
+__all__ = ["MOVED", "keep_former_modules", "warn_renamed"]
+
+PACKAGE: Final = "konductor_core."
+MOVED: Final = {
+    "acl": "storage.acl",
+    "amounts": "values.amounts",
+    "annotation_values": "pods.annotation_values",
+    "annotations": "pods.annotations",
+    "async_lease": "handles.async_lease",
+    "async_leases": "handles._async.leases",
+    "codes": "storage.reply_codes",
+    "config": "settings.config",
+    "coordination": "pods.coordination",
+    "documents": "models.documents",
+    "durations": "values.durations",
+    "explaining": "explain",
+    "explaining.chain": "explain.chain",
+    "explaining.deadlock": "explain.deadlock",
+    "explaining.explanation": "explain.explanation",
+    "explaining.remedies": "explain.remedies",
+    "facts": "gates.facts",
+    "handles.async_barrier": "handles._async.latches",
+    "handles.async_base": "handles._async.base",
+    "handles.async_latches": "handles._async.latches",
+    "handles.async_leases": "handles._async.locks",
+    "handles.async_locks": "handles._async.locks",
+    "handles.async_once": "handles._async.once",
+    "handles.async_permits": "handles._async.permits",
+    "handles.barrier": "handles._sync.latches",
+    "handles.base": "handles._sync.base",
+    "handles.latches": "handles._sync.latches",
+    "handles.leases": "handles._sync.locks",
+    "handles.locks": "handles._sync.locks",
+    "handles.once": "handles._sync.once",
+    "handles.permits": "handles._sync.permits",
+    "identity": "values.identity",
+    "keys": "storage.keys",
+    "labels": "values.labels",
+    "lease": "handles.lease",
+    "leases": "handles._sync.leases",
+    "manifests": "models.manifests",
+    "projection": "controller.projection",
+    "quantities": "values.quantities",
+    "schema": "models.crd_schema",
+    "urls": "settings.redis_url",
+}
+"""Former module → the present one, both below `konductor_core`."""
+
+
+def warn_renamed(former: str, present: str, *, stacklevel: int = 3) -> None:
+    """Issue a `DeprecationWarning`, by default for the line that has called the caller."""
+    warnings.warn(f"{former} is deprecated: use {present}", DeprecationWarning, stacklevel=stacklevel)
+
+
+class _FormerModules:
+    """The finder and loader of the modules in `MOVED`. Python asks it only for modules that have no file."""
+
+    def find_spec(self, name: str, _path: object, _target: object = None) -> ModuleSpec | None:
+        if not name.startswith(PACKAGE) or name.removeprefix(PACKAGE) not in MOVED:
+            return None
+        from importlib.util import spec_from_loader
+
+        return spec_from_loader(name, self, is_package=True)  # type: ignore[arg-type]  # importlib.abc is slow to import
+
+    def create_module(self, _spec: ModuleSpec) -> None:
+        """Let Python create an empty module."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        present = import_module(PACKAGE + MOVED[module.__name__.removeprefix(PACKAGE)])
+        warn_renamed(module.__name__, "the names in konductor_core" if "._" in present.__name__ else present.__name__)
+        vars(module).update({name: each for name, each in vars(present).items() if name[0] != "_" or name == "__all__"})
+
+
+def keep_former_modules() -> None:
+    """Let `import` find the modules in `MOVED`."""
+    sys.meta_path.append(_FormerModules())

@@ -1,0 +1,152 @@
+"""What a release has stored, in Redis and in custom resources, opens whole."""
+
+import json
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from konductor_core import Kind, Konductor, WouldBlock
+from tests.controller.program import process
+from tests.controller.stage import Stage, eventually
+from tests.servers import until
+
+BY_THE_CLOCK = {"observedAt", "expiresIn", "nextChangeIn"}
+"""Fields that change while nothing happens."""
+
+
+def lost(then, now, path=""):
+    """Yield the places at which `now` lacks a value of `then`, or has another. It may have more fields."""
+    if isinstance(then, dict) and isinstance(now, dict):
+        for name in then.keys() - BY_THE_CLOCK:
+            yield from lost(then[name], now.get(name), f"{path}.{name}")
+    elif isinstance(then, list) and isinstance(now, list) and len(then) == len(now):
+        for number, pair in enumerate(zip(then, now, strict=True)):
+            yield from lost(*pair, f"{path}[{number}]")
+    elif then != now:
+        yield f"{path}: {then!r} is now {now!r}"
+
+
+def handle(k, ref):
+    kind, name, *key = ref.split("/")
+    return getattr(k, kind)(name, key=key[0] if key else None)
+
+
+def take(k, ref, **options):
+    """Ask for what the lease of the release keeps from others."""
+    found = handle(k, ref)
+    if found.kind is Kind.SEMAPHORE:
+        return found.acquire(permits=found.status().spec.permits, **options)
+    return getattr(found, {Kind.RWMUTEX: "write", Kind.LEASE: "acquire"}.get(found.kind, "lock"))(**options)
+
+
+@pytest.fixture
+def k(server):
+    with Konductor(server.url, namespace="etl", holder="new") as made:
+        made.mutex("theirs").define()
+        made.mutex("theirs").lock(ttl="1h")
+        yield made
+
+
+@pytest.fixture
+def old(past, server, k):
+    """Yield the running program of the release, and what it has seen."""
+    command = [sys.executable, "-P", str(Path(__file__).with_name("stores.py")), server.url]
+    env = {"PATH": os.environ["PATH"], "PYTHONPATH": past}
+    with subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
+        try:
+            seen = json.loads(program.stdout.readline())
+            assert seen["code"].startswith(past.split(os.pathsep)[0])
+            yield program, seen
+        finally:
+            program.kill()
+
+
+def test_all_kinds_are_read_as_the_release_read_them(k, old):
+    then = old[1]["objects"]
+    assert {ref.partition("/")[0] for ref in then} == {kind.key for kind in Kind}
+    assert {f"{kind.key}/{name}" for kind, name in k.objects()} == {ref for ref in then if ref.count("/") == 1}
+    now = {
+        ref: {"status": each.status().to_dict(), "events": [event.to_dict() for event in each.events()]}
+        for ref in then
+        for each in [handle(k, ref)]
+    }
+    assert list(lost(then, now)) == []
+
+
+def test_locks_are_shared_with_the_release_and_each_side_wakes_the_other(k, old):
+    program, seen = old
+    locks = [ref for ref in seen["tokens"] if ref != "once/held"]
+    for ref in (*locks, *(seen["objects"].keys() & {"semaphore/window"})):
+        with pytest.raises(WouldBlock):
+            take(k, ref, timeout=0)
+    with pytest.raises(WouldBlock):
+        k.once("held").begin(timeout=0)
+
+    assert not k.barrier("half").arrive("a").counted
+    k.barrier("half").arrive("b")
+    k.waitgroup("w").done("a")
+    k.waitgroup("w").done()
+    k.gate("g").open()
+    k.once("held").complete(holder="old")
+    theirs = k.mutex("theirs").status().holders[0].token
+    k.mutex("theirs").unlock()
+    with ThreadPoolExecutor(len(locks)) as threads:
+        granted = {ref: threads.submit(take, k, ref, timeout="1m") for ref in locks}
+        until(lambda: all(handle(k, ref).status().waiting for ref in locks), "all requests are queued")
+        ended = json.loads(program.communicate("\n")[0])
+    assert all(lease.result().token > seen["tokens"][ref] for ref, lease in granted.items())
+    assert ended.pop("mutex/theirs") > theirs
+    assert ended == {"barrier/half": 2, "waitgroup/w": 3, "gate/g": 1, "once/held": "old"}
+
+
+SPECS = {
+    Kind.BARRIER: ({"expected": 2}, {"arrived": 1}),
+    Kind.WAITGROUP: ({}, {"counter": 1}),
+    Kind.GATE: ({}, {"phase": "Open"}),
+    Kind.ONCE: ({}, {"phase": "Done"}),
+    Kind.SEMAPHORE: ({"permits": 2}, {"inUse": 1}),
+    Kind.MUTEX: ({}, {"holder": "tester"}),
+    Kind.RWMUTEX: ({}, {"readers": 1}),
+    Kind.LEASE: ({}, {"holder": "tester"}),
+}
+"""The spec of each kind, and what its status shows after `use`."""
+
+
+async def use(k):
+    await k.barrier("x").arrive("a")
+    await k.waitgroup("x").add("a")
+    await k.gate("x").open()
+    await (await k.once("x").begin()).complete("version 7")
+    acquires = (k.semaphore("x").acquire, k.mutex("x").lock, k.rwmutex("x").read, k.lease("x").acquire)
+    return [await acquire(ttl="1h") for acquire in acquires]
+
+
+async def test_an_empty_redis_is_restored_from_the_statuses_of_the_release(past, any_server, tmp_path, monkeypatch):
+    async with Stage(any_server.url) as stage:
+        monkeypatch.setenv("PYTHONPATH", past)
+        async with process(stage, tmp_path) as controller:
+            await eventually(controller.is_ready, "it is ready", 60)
+            for kind, (spec, _) in SPECS.items():
+                await stage.api.apply(kind, "x", spec)
+            await eventually(lambda: all("epoch" in stage.api.status(kind, "x") for kind in SPECS), "all are defined")
+            leases = await use(stage.konductor)
+            for kind, (_, shown) in SPECS.items():
+                await stage.shown("x", kind, **shown)
+        with any_server.client() as admin:
+            admin.flushall()
+
+        async def is_restored():
+            return len(await stage.konductor.objects()) == len(SPECS)
+
+        async with stage.controller():
+            await eventually(is_restored, "all are back")
+            for kind, (_, shown) in SPECS.items():
+                status = (await getattr(stage.konductor, kind.key)("x").status()).to_dict()
+                assert list(lost({**shown, "epoch": stage.api.status(kind, "x")["epoch"]}, status)) == [], kind
+            for lease in leases:
+                await lease.renew()
+            assert not (await stage.konductor.barrier("x").arrive("a")).counted

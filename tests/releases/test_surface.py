@@ -1,0 +1,69 @@
+"""What users may rely on stays, and former names work with a warning."""
+
+import asyncio
+import importlib
+import subprocess
+import sys
+
+import pytest
+
+from konductor_core import AsyncKonductor, Konductor, NotFound
+from konductor_core.deprecated import MOVED
+from tools.surface import cluster, library, outputs, programs
+from tools.surface.entries import as_text, listed
+
+
+@pytest.mark.server
+def test_no_entry_of_the_public_surface_has_gone():
+    gone = listed().difference(*(each.entries() for each in (cluster, library, outputs, programs)))
+    assert not gone, as_text(gone)
+
+
+@pytest.mark.parametrize("name", MOVED)
+@pytest.mark.filterwarnings("ignore:konductor_core.explaining is deprecated")
+def test_a_former_module_has_the_names_of_the_present_one(name):
+    sys.modules.pop(f"konductor_core.{name}", None)
+    with pytest.warns(DeprecationWarning, match=f"konductor_core.{name} is deprecated: use"):
+        former = importlib.import_module(f"konductor_core.{name}")
+    present = importlib.import_module(f"konductor_core.{MOVED[name]}")
+    assert all(getattr(former, each) is getattr(present, each) for each in getattr(present, "__all__", ()))
+
+
+def test_a_program_with_former_imports_runs_and_is_told_its_lines():
+    program = """\
+from konductor_core import acl
+from konductor_core.config import Settings
+from konductor_core.explaining.explanation import Explanation
+from konductor_core.handles.permits import Semaphore
+from konductor_core.lease import Lease
+from konductor_core.aio import AsyncSemaphore
+import konductor_core as k
+assert (Settings, Semaphore, Lease, AsyncSemaphore) == (k.Settings, k.Semaphore, k.Lease, k.AsyncSemaphore)
+print(acl.tenant("etl")[-2])
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    assert done.stdout == "~konductor:{etl}:*\n"
+    assert "<string>:1: DeprecationWarning: konductor_core.acl is deprecated: use konductor_core.storage" in done.stderr
+
+
+@pytest.mark.parametrize(
+    "kind, verb", [("barrier", "arrive"), ("barrier", "arrive_and_wait"), ("waitgroup", "add"), ("waitgroup", "done")]
+)
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.timeout(30)  # less than the default of exist_timeout
+def test_patience_is_the_former_name_of_exist_timeout(any_server, kind, verb, is_async):
+    async def call():
+        async with AsyncKonductor(any_server.url) as k:
+            await getattr(getattr(k, kind)("absent"), verb)("a", patience=0)
+
+    warns = pytest.warns(DeprecationWarning, match="patience= is deprecated: use exist_timeout=")
+    with Konductor(any_server.url) as k, warns as caught, pytest.raises(NotFound):
+        asyncio.run(call()) if is_async else getattr(getattr(k, kind)("absent"), verb)("a", patience=0)
+    assert caught[0].filename == __file__
+
+
+def test_ring_text_is_the_former_name_of_deadlock_text(any_server):
+    with Konductor(any_server.url) as k:
+        k.mutex("m").define()
+        with pytest.warns(DeprecationWarning, match="use deadlock_text"):
+            assert k.explain("mutex/m").ring_text == ""
