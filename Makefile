@@ -7,15 +7,22 @@ SHELL := /bin/sh
 unexport PYTHONDONTWRITEBYTECODE
 # How often `make faults` runs the fault suite, each time with another seed.
 RUNS ?= 1
-.PHONY: help demo test test-images coverage test-fast faults measure-loss bench bench-controller bench-pods bench-page pictures lint tools verify generate dist chart images lock release clean
+.PHONY: help demo test test-images test-cluster coverage test-fast faults measure-loss bench bench-controller bench-pods bench-page pictures lint tools verify generate dist chart images lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
 # What `make test PYTEST_ARGS='-k barrier'` adds to pytest's command line.
 PYTEST_ARGS ?=
+# Tests with targets of their own.
+APART := e2e faults images
 # What `make bench BENCH_ARGS='--quick --only handover'` adds to the benchmarks' command line.
 BENCH_ARGS ?=
 BENCH := .venv-bench
+# For `make test-cluster`: the version of its throwaway cluster. Or the kubeconfig's context of a cluster that the tests
+# may change, and the command that loads an image into it, such as 'minikube image load'.
+KUBERNETES ?=
+E2E_CONTEXT ?=
+E2E_LOAD ?=
 # What `make images` builds with, and the registry in the images' names.
 DOCKER ?= docker
 IMAGES ?= $(shell sed -n 's/^  registry: //p' deploy/chart/values.yaml)
@@ -34,17 +41,20 @@ demo: $(VENV)/.local ## run the ETL pipeline of examples/ on this machine
 	@echo 'To watch it in the browser: $(BIN)/koncli local run examples/etl-pipeline --ui'
 
 test: $(VENV)/.all ## run the tests on all cores; what a program is missing for is skipped, unless CI=true
-	$(BIN)/python -m pytest -n auto --dist worksteal --ignore tests/faults --ignore tests/images $(PYTEST_ARGS)
+	$(BIN)/python -m pytest -n auto --dist worksteal $(APART:%=--ignore tests/%) $(PYTEST_ARGS)
 
 test-images: $(VENV)/.all tools ## build packages, chart and images, and run the images with podman, where it is installed
 	$(BIN)/python -m pytest tests/images $(PYTEST_ARGS)
+
+test-cluster: $(VENV)/.all tools ## build the images and run tests/e2e on a throwaway cluster; PYTEST_ARGS='-m core' for the core
+	$(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --context='$(E2E_CONTEXT)' --load='$(E2E_LOAD)' -- $(PYTEST_ARGS)
 
 test-fast: $(VENV)/.all ## run the tests that start no servers, in less than half a minute
 	$(BIN)/python -m pytest -n auto --dist worksteal -m 'not server' tests/core tests/flows tests/webhook tests/docs $(PYTEST_ARGS)
 
 coverage: $(VENV)/.all ## measure how much of the code the tests run, in all of their processes
 	$(BIN)/coverage erase
-	COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml $(BIN)/coverage run -m pytest -n auto --dist worksteal --ignore tests/faults --ignore tests/images $(PYTEST_ARGS)
+	COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml $(BIN)/coverage run -m pytest -n auto --dist worksteal $(APART:%=--ignore tests/%) $(PYTEST_ARGS)
 	$(BIN)/coverage combine --quiet
 	$(BIN)/coverage report --skip-covered
 
@@ -110,11 +120,11 @@ lock: $(VENV)/.made ## lock the newest versions of what images contain and packa
 release: $(VENV)/.all tools ## make the release VERSION=1.2.3: set the version, date the changelog, commit and tag
 	@$(BIN)/python -m tools.release $(VERSION)
 
-tools: $(VENV)/.all ## install helm and kubectl into the virtual environment, where they are missing
-	@$(BIN)/python -m tools.binaries
+tools: $(VENV)/.all ## install helm and kubectl from conda-forge, unless they are on the path
+	@$(BIN)/python -m tools.binaries helm kubectl >/dev/null
 
 clean: ## remove the virtual environment and all caches
-	rm -rf $(VENV) $(BENCH) build dist .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .grimp_cache .hypothesis .coverage htmlcov
+	rm -rf $(VENV) .venv-* build dist .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .grimp_cache .hypothesis .coverage htmlcov
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # A stamp for each set of extras; a change of pyproject.toml installs again. Python compiles what it imports; to compile

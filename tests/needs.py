@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 __all__ = ["NAMESPACES", "in_ci", "program", "programs_of", "skip", "summary"]
 
 _PACKAGES: Final = {
+    "actionlint": "python -m tools.binaries actionlint",
     "helm": "make tools",
     "kubectl": "make tools",
     "promtool": "apt-get install prometheus",

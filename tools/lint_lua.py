@@ -6,6 +6,7 @@ text that it prints the path of.
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 import sys
@@ -18,11 +19,11 @@ OPTIONS = ["--std", "lua51", "--read-globals", "redis", "--no-max-line-length", 
 
 
 def main() -> int:
-    """Return luacheck's exit code, or 0 with a note where it is not installed."""
+    """Return luacheck's exit code, or 0 with a note where it is not installed; with CI=true that is a failure."""
     luacheck = shutil.which("luacheck")
     if luacheck is None:
         print("luacheck is not installed: the Lua functions were not linted")
-        return 0
+        return int(os.environ.get("CI", "").lower() == "true")
     path = Path(tempfile.gettempdir()) / "konductor.lua"
     _, source = build()
     path.write_text("--" + source, encoding="utf-8")  # luacheck does not know the first line

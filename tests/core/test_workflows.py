@@ -36,8 +36,7 @@ def jobs(name: str) -> dict[str, Any]:
 
 
 def test_actionlint_finds_no_mistake() -> None:
-    if not (program := shutil.which("actionlint")):
-        needs.skip("actionlint", "micromamba install -c conda-forge actionlint")
+    program = needs.program("actionlint")
     done = subprocess.run([program, *WORKFLOWS.values()], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
 

@@ -1,7 +1,7 @@
-"""Fixtures of the tests on a real cluster: the one of KUBECONFIG. Without it, all of them are skipped.
+"""Fixtures of the tests on a real cluster: that of KONDUCTOR_E2E_KUBECONFIG, which `make test-cluster` sets.
 
-Konductor is installed with `kubectl apply -k deploy/` if it is not there, and stays. Its images must be where the
-cluster's nodes find them. KONDUCTOR_E2E_IMAGE names that of the tests' own pods: see CONTRIBUTING.md.
+They delete and restart parts of the cluster, so KUBECONFIG never chooses it. Konductor is installed with
+`kubectl apply -k deploy/` if it is not there, and stays. KONDUCTOR_E2E_IMAGE names the image of the tests' own pods.
 
 namespace    an empty, labelled namespace of the test's own
 """
@@ -34,9 +34,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture(autouse=True)
-def _installed() -> None:
-    if not os.environ.get("KUBECONFIG"):
-        needs.skip("a cluster", "KUBECONFIG=…")
+def _installed(monkeypatch: pytest.MonkeyPatch) -> None:
+    if not (kubeconfig := os.environ.get("KONDUCTOR_E2E_KUBECONFIG")):
+        needs.skip("a cluster", "make test-cluster")
+    monkeypatch.setenv("KUBECONFIG", kubeconfig)
+    for name in ("KONDUCTOR_REDIS_URL", "KONDUCTOR_CONTEXT"):
+        monkeypatch.delenv(name, raising=False)
     if not kubectl("-n", SYSTEM, "get", "deployment/konductor-controller", "--ignore-not-found", "-o", "name"):
         kubectl("apply", "-k", str(BASE))
         kubectl("-n", SYSTEM, "rollout", "status", "deployment", "--timeout=180s")
@@ -48,4 +51,5 @@ def namespace() -> Iterator[Namespace]:
     kubectl("create", "namespace", made.name)
     kubectl("label", "namespace", made.name, "konductor.io/enabled=true")
     yield made
+    print(made("get", "konductor,jobs,pods,events", check=False))  # noqa: T201 - pytest shows it after a failure
     kubectl("delete", "namespace", made.name, "--wait=false", "--ignore-not-found")

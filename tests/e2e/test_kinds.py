@@ -150,6 +150,7 @@ def test_a_pod_that_does_not_get_it_in_time_fails_and_says_so(
     assert words in namespace("logs", "late", "-c", "konductor-acquire")
 
 
+@pytest.mark.core
 def test_what_a_pod_asks_for_happens_when_its_lease_is_lost(namespace: Namespace) -> None:
     """One is deleted, with an Event that says why; the other goes on, and reads in its volume that it has lost."""
     namespace.apply(konductor("Semaphore", "s", permits=2))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
 from tests.e2e.cluster import environment
 from tests.e2e.examples import Example
 
@@ -46,9 +48,11 @@ def test_the_ten_jobs_complete_in_three_stages_with_the_connection_referenced_by
     run(namespace, [with_variables(job) for job in PIPELINE.documents(*STAGES)])
 
 
+@pytest.mark.core
 def test_in_a_labelled_namespace_they_complete_as_they_are(namespace: Namespace) -> None:
     run(namespace, list(PIPELINE.documents(*STAGES)))
 
 
+@pytest.mark.core
 def test_with_annotations_they_complete_without_calling_koncli(namespace: Namespace) -> None:
     run(namespace, list(PIPELINE.documents(*(f"annotated/{stage}" for stage in STAGES))))

@@ -108,3 +108,17 @@ def test_annotated_pods_are_refused_while_the_webhook_is_not_installed(namespace
     finally:
         del configuration["metadata"]["resourceVersion"], configuration["metadata"]["uid"]
         kubectl("create", "-f", "-", given=json.dumps(configuration))
+
+
+def test_the_api_server_finds_no_mistake_in_the_types_of_a_policy():
+    def statuses():
+        found = json.loads(kubectl("get", "validatingadmissionpolicies", "-o", "json"))["items"]
+        return {
+            each["metadata"]["name"]: each.get("status", {})
+            for each in found
+            if "konductor" in each["metadata"]["name"]
+        }
+
+    until(lambda: all(each.get("observedGeneration") for each in statuses().values()), "all are checked", interval=0.5)
+    assert len(statuses()) >= 4
+    assert {name: each["typeChecking"] for name, each in statuses().items() if each.get("typeChecking")} == {}

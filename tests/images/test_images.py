@@ -10,6 +10,7 @@ import pytest
 
 from tests.deploy.rendering import ROOT
 from tests.images.engine import Engine
+from tools.podman import DOCKERFILE
 from tools.stamps import REGISTRY, VERSION
 
 if TYPE_CHECKING:
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
-DOCKERFILE: Final = ROOT / "deploy/images/Dockerfile"
 SMALLEST: Final = "konductor-slim"
 IMAGES: Final = (SMALLEST, "koncli", "konductor")
 IMPORT_ALL: Final = """\

@@ -1,0 +1,95 @@
+"""`make test-cluster` uses the cluster that it is told, or one of its own, and never the current context."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests import needs
+from tests.deploy.rendering import ROOT
+
+RECORDS = '#!/bin/sh\necho "${0##*/}" "$@" >> "$CALLS"\n'
+PROBE = """\
+import os, pathlib
+def test_probe():
+    file = pathlib.Path(os.environ["KONDUCTOR_E2E_KUBECONFIG"])
+    print("kubeconfig:", file.read_text() if file.exists() else file)
+    assert not os.environ.get("FAIL")
+"""
+
+
+@pytest.fixture
+def machine(tmp_path):
+    """Return a function that runs Python on a machine with a production cluster and stand-ins for some programs."""
+    contexts = [{"name": name, "context": {"cluster": name}} for name in ("production", "test")]
+    clusters = [{"name": each["name"], "cluster": {"server": "https://127.0.0.1:1"}} for each in contexts]
+    config = {"apiVersion": "v1", "kind": "Config", "current-context": "production"}
+    (tmp_path / "config").write_text(json.dumps(config | {"contexts": contexts, "clusters": clusters}))
+    (tmp_path / "test_probe.py").write_text(PROBE)
+    (tmp_path / "env").symlink_to(shutil.which("env"))
+    (calls := tmp_path / "calls").touch()
+
+    def run(*arguments, programs=(), **variables):
+        for name in programs:
+            (tmp_path / name).write_text(RECORDS)
+            (tmp_path / name).chmod(0o755)
+        env = {"PATH": str(tmp_path), "KUBECONFIG": str(tmp_path / "config"), "CALLS": str(calls), **variables}
+        command = [sys.executable, "-m", *arguments]
+        done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+        return done, calls.read_text().splitlines()
+
+    return run
+
+
+def probe(folder):
+    return (
+        "--",
+        "-s",
+        "-c",
+        os.devnull,
+        "-p",
+        "no:cacheprovider",
+        "-p",
+        "no:valkey",
+        "-p",
+        "no:kmock",
+        f"--rootdir={folder}",
+        str(folder / "test_probe.py"),
+    )
+
+
+def test_the_cluster_tests_leave_the_current_context_alone(machine):
+    done, calls = machine("pytest", "tests/e2e/test_names.py", programs=["kubectl"])
+    assert "need a cluster (make test-cluster)" in done.stdout.replace("needs", "need")
+    assert (done.returncode, calls) == (0, [])
+
+
+def test_without_a_way_to_a_cluster_it_says_what_is_missing(machine):
+    done, calls = machine("tools.cluster", programs=["kubectl"])
+    assert (done.returncode, calls) == (1, [])
+    for remedy in ("kind needs: a running Docker; kind", "apt-get install busybox-static", "E2E_CONTEXT=NAME"):
+        assert remedy in done.stderr
+
+
+def test_the_tests_get_the_named_context_and_no_other(machine, tmp_path):
+    (tmp_path / "kubectl").symlink_to(needs.program("kubectl"))
+    done, _ = machine("tools.cluster", "--context=test", *probe(tmp_path))
+    assert "current-context: test" in done.stdout
+    assert "production" not in done.stdout
+    done, _ = machine("tools.cluster", "--context=misspelt", *probe(tmp_path))
+    assert (done.returncode, done.stdout) == (1, "")
+
+
+def test_a_cluster_of_kind_gets_the_images_and_is_deleted_also_after_a_failure(machine, tmp_path):
+    done, calls = machine(
+        "tools.cluster", "--kubernetes=1.30", *probe(tmp_path), programs=["docker", "kind", "make"], FAIL="1"
+    )
+    assert done.returncode == 1
+    create, load, delete = (each.split() for each in calls if each.startswith("kind"))
+    assert (create[1], load[1], delete[1]) == ("create", "load", "delete")
+    assert "--image=kindest/node:v1.30.0" in create
+    assert len(load[4:]) == 4
+    assert f"kubeconfig: {create[4].removeprefix('--kubeconfig=')}" in done.stdout

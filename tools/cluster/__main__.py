@@ -1,0 +1,73 @@
+"""Run tests/e2e on the cluster of a named context, or on a throwaway one: kind where Docker runs, else a local node."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from tools.binaries import MissingProgramError, find
+from tools.cluster import clusters, images
+
+if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
+KUBERNETES: Final = "1.34"
+"""The version of the local node, unless another is chosen."""
+
+
+def _cluster(options: argparse.Namespace, folder: Path) -> AbstractContextManager[list[str]]:
+    """Choose the cluster, and build the images for it."""
+    name = f"konductor-test-{os.getpid()}"
+    if options.context:
+        if options.load:
+            if clusters.docker_runs():
+                images.with_docker()
+            else:
+                find("podman")
+                images.with_podman(folder)
+            for image in images.ALL:
+                clusters.run(*shlex.split(options.load), image)
+        return clusters.named(options.context, folder)
+    if not (for_kind := clusters.kind_lacks()):
+        images.with_docker()
+        return clusters.kind(name, folder, images.ALL, options.kubernetes)
+    if not (for_node := clusters.node_lacks()):
+        images.with_podman(folder)
+        return clusters.node(name, images.ALL, options.kubernetes or KUBERNETES)
+    raise MissingProgramError(
+        "no test cluster can start here\n"
+        f"  kind needs: {'; '.join(for_kind)}\n"
+        f"  the local node needs: {'; '.join(for_node)}\n"
+        "  or name a cluster that the tests may change: make test-cluster E2E_CONTEXT=NAME"
+    )
+
+
+def main() -> int:
+    """Return the exit code of pytest."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--context", default="", help="context of the kubeconfig, of a cluster that tests may change")
+    parser.add_argument("--load", default="", help="command that brings an image into that cluster")
+    parser.add_argument("--kubernetes", default="", help="version of a throwaway cluster, such as 1.30")
+    parser.add_argument("pytest", nargs="*", help="arguments of pytest, after --")
+    options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the cluster is deleted
+    variables = {"KONDUCTOR_E2E_IMAGE": images.OF_TESTS, "CI": ""}
+    given = [f"{name}={os.environ.get(name, default)}" for name, default in variables.items()]
+    pytest = [sys.executable, "-m", "pytest", "-o", "testpaths=tests/e2e", *options.pytest]
+    try:
+        with tempfile.TemporaryDirectory() as folder, _cluster(options, Path(folder)) as inside:
+            return subprocess.run([*inside, "env", *given, *pytest], check=False).returncode
+    except (MissingProgramError, subprocess.CalledProcessError) as error:
+        print(error, file=sys.stderr)
+        return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,78 @@
+"""Builds of the images with podman, also on a machine that reaches package mirrors and no registry."""
+
+from __future__ import annotations
+
+import configparser
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from tools.binaries import PACKAGES, from_conda
+from tools.stamps import VERSION
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+__all__ = ["DOCKERFILE", "OFFICIAL_BASE", "Podman"]
+
+ROOT: Final = Path(__file__).resolve().parent.parent
+DOCKERFILE: Final = ROOT / "deploy/images/Dockerfile"
+OFFICIAL_BASE: Final = "docker.io/library/python:3.13-slim"
+_OWN_BASE: Final = "localhost/konductor-base:3.13"
+
+
+class Podman:
+    """podman, with the base image and with `mounts` for pip. `folder` takes a file with pip's settings."""
+
+    def __init__(self, folder: Path) -> None:
+        self._runtime = [f"--runtime={path}" for path in [shutil.which("runc")] if path]
+        self.mounts = list(_settings_of_pip(folder / "pip.conf"))
+        self.base = self._base()
+
+    def build(self, file: Path, name: str, *options: str) -> str:
+        """Build an image of the repository and return its digest, which tells whether two are the same."""
+        given = [f"--build-arg=BASE={self.base}", f"--build-arg=VERSION={VERSION}", "--timestamp=1700000000"]
+        fixed = ["--isolation=chroot", "--pull=never", *self.mounts]
+        done = self.call("build", *fixed, *given, *options, f"--file={file}", f"--tag={name}", str(ROOT))
+        if done.returncode:
+            raise RuntimeError(done.stdout + done.stderr)
+        return done.stdout.split()[-1]
+
+    def call(self, verb: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """Run podman."""
+        command = ["podman", *self._runtime, verb, *arguments]
+        return subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - our own arguments
+
+    def _base(self) -> str:
+        """Return the official image of Python, or without a registry one like it."""
+        for name in (OFFICIAL_BASE, _OWN_BASE):
+            if self.call("image", "exists", name).returncode == 0:
+                return name
+        if self.call("pull", "--quiet", OFFICIAL_BASE).returncode == 0:
+            return OFFICIAL_BASE
+        python = from_conda(PACKAGES["python3.13"]).parent
+        subprocess.run([ROOT / "tools/base-image", python, _OWN_BASE], stdout=sys.stderr, check=True)  # noqa: S603
+        return _OWN_BASE
+
+
+def _settings_of_pip(file: Path) -> Iterator[str]:
+    """Yield mounts that let pip install from where this machine's pip does, without a trace in the image."""
+    command = [sys.executable, "-m", "pip", "config", "list"]
+    listed = subprocess.run(command, capture_output=True, text=True, check=False).stdout  # noqa: S603
+    settings = configparser.RawConfigParser()
+    settings["global"] = {}
+    for line in listed.splitlines():
+        name, _, value = line.partition("=")
+        settings["global"][name.rpartition(".")[2]] = value.strip("'")
+    with file.open("w", encoding="utf-8") as text:
+        settings.write(text)
+    yield f"--volume={file}:/etc/pip.conf:ro"
+    yield "--volume=/etc/resolv.conf:/etc/resolv.conf:ro"
+    for word in " ".join(settings["global"].values()).replace("file://", "").split():
+        path = Path(word)
+        if path.is_dir():
+            path = Path(*path.parts[:3])  # an index refers to files beside it
+        if path.is_absolute() and path.exists():
+            yield f"--volume={path}:{path}:ro"
