@@ -23,6 +23,7 @@ NAMES: Final = (
     "barrier",
     "memory",
     "startup",
+    "stopping",
     "growth",
 )
 

@@ -33,6 +33,10 @@ Absence = tuple[int, int]
 """Server times between which a waiter was dead or stopped."""
 
 
+LATE_MS = 1_500
+"""A later hand-over has waited for a claim window or a heartbeat. `benchmarks/` measures how fast one is."""
+
+
 @dataclass(frozen=True, slots=True)
 class Rules:
     """Facts that the checker needs: the object's definition, and when each holder was away."""

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 # How long an example takes says more about the machine than about the code.
-hypothesis.settings.register_profile("konductor", deadline=None, print_blob=True)
+hypothesis.settings.register_profile("konductor", deadline=None, print_blob=True, derandomize=True)
 hypothesis.settings.load_profile("konductor")
 
 

@@ -32,11 +32,10 @@ __all__ = [
     "KINDS",
     "Kind",
     "Server",
+    "Stopwatch",
     "executable",
     "free_port",
     "full_of_threads",
-    "own_time",
-    "starved",
     "until",
     "version",
 ]
@@ -67,24 +66,31 @@ def version(kind: Kind) -> str:
     return next(word.removeprefix("v=") for word in line.split() if word.startswith("v="))
 
 
-def starved(task: int | str = "thread-self") -> float:
-    """Return for how many seconds a process, by default this thread, could have run but had no processor."""
-    try:
-        return int(Path(f"/proc/{task}/schedstat").read_text(encoding="ascii").split()[1]) / 1e9
-    except OSError:  # it has ended, or the system does not tell
-        return 0.0
+class Stopwatch:
+    """Seconds since its creation, less those in which a process, by default this thread, waited for a processor."""
 
+    MOST_EXCUSED: Final = 10.0
 
-def own_time() -> float:
-    """Return the time of a clock that stands still while this thread waits for a processor: others may keep it busy."""
-    return time.monotonic() - starved()
+    def __init__(self, task: int | str = "thread-self") -> None:
+        self._file = Path(f"/proc/{task}/schedstat")
+        self._began, self._starved = time.monotonic(), self._read()
+
+    @property
+    def seconds(self) -> float:
+        return time.monotonic() - self._began - min(max(0.0, self._read() - self._starved), self.MOST_EXCUSED)
+
+    def _read(self) -> float:
+        try:
+            return int(self._file.read_text(encoding="ascii").split()[1]) / 1e9
+        except OSError:  # it has ended, or the system does not tell
+            return 0.0
 
 
 def until(condition: Callable[[], object], what: str, *, timeout: float = 30.0, interval: float = 0.01) -> None:
-    """Return as soon as `condition` holds; raise `AssertionError` that names `what` after `timeout` s of own time."""
-    deadline = own_time() + timeout
+    """Return as soon as `condition` holds; raise `AssertionError` that names `what` after `timeout` s."""
+    watch = Stopwatch()
     while not condition():
-        if own_time() > deadline:
+        if watch.seconds > timeout:
             raise AssertionError(f"still not so after {timeout:g} s: {what}")
         time.sleep(interval)  # noqa: TID251 - the one place where tests poll
 

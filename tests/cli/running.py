@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from tests import needs
-from tests.servers import starved
+from tests.servers import Stopwatch
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -88,9 +88,8 @@ class Running:
 
     def over(self, seconds: float) -> bool:
         """Return whether the process ends in time. Time that it spends waiting for a processor does not count."""
-        pid = self.process.pid
-        limit = time.monotonic() + seconds - starved(pid)
-        while time.monotonic() < limit + starved(pid):
+        watch = Stopwatch(self.process.pid)
+        while watch.seconds < seconds:
             with suppress(subprocess.TimeoutExpired):
                 self.process.wait(0.01)
                 return True

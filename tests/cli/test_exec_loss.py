@@ -12,7 +12,7 @@ import pytest
 
 from tests.cli.conftest import cli_on
 from tests.cli.test_exec import HOLD, noted, started, witness
-from tests.servers import own_time, until
+from tests.servers import Stopwatch, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -208,9 +208,9 @@ def test_an_unavailable_redis_at_the_end_does_not_delay_the_exit_code(s: Cli, ow
     running, _, pids = hold(s)
     own.pause()
     os.kill(pids[0], signal.SIGTERM)
-    before = own_time()
+    watch = Stopwatch()
     assert running.end().code == 7
-    assert own_time() - before < 4
+    assert watch.seconds < 4
 
 
 def test_a_grace_longer_than_the_ttl_allows_is_cut(s: Cli) -> None:

@@ -17,7 +17,7 @@ from konductor_core.controller.settings import ControllerSettings
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind
 from tests.controller.api import NAMESPACES, Api
-from tests.servers import free_port, own_time
+from tests.servers import Stopwatch, free_port
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
@@ -27,14 +27,14 @@ __all__ = ["Stage", "eventually"]
 
 async def eventually(condition: Callable[[], object], what: str, seconds: float = 30.0) -> None:
     """Wait until `condition` is true. After `seconds` of own time raise an `AssertionError` that names `what`."""
-    deadline = own_time() + seconds
+    watch = Stopwatch()
     while True:
         found = condition()
         if asyncio.iscoroutine(found):
             found = await found
         if found:
             return
-        if own_time() > deadline:
+        if watch.seconds > seconds:
             raise AssertionError(f"not within {seconds:g} s: {what}")
         await asyncio.sleep(0.01)
 

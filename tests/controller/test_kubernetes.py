@@ -13,6 +13,8 @@ from kubernetes.aio.client import Configuration
 from konductor_core.errors import KonductorError
 from konductor_core.kube_client import KubernetesClient, rules
 from konductor_core.values.identity import ObjectRef
+from tests.controller import pods
+from tests.controller.stage import Stage
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
@@ -39,6 +41,19 @@ async def test_a_call_without_a_rule_is_refused_before_it_is_sent() -> None:
     async with client_of(answer) as client:
         with pytest.raises(KonductorError, match="tester has no rule to delete pods"):
             await client.delete(ObjectRef("Pod", "etl", "p"), "uid")
+
+
+async def test_a_deletion_spares_a_later_object_of_the_same_name(any_server):
+    ref = ObjectRef("Pod", "etl", "p")
+    async with (
+        Stage(any_server.url) as stage,
+        KubernetesClient(Configuration(host=stage.api_url), "tester", rules("get delete", "Pod")) as client,
+    ):
+        uid = await pods.new(stage, "p")
+        assert not await client.delete(ref, "the uid of its predecessor")
+        assert await client.get(ref) is not None
+        assert await client.delete(ref, uid)
+        assert await client.get(ref) is None
 
 
 @pytest.mark.parametrize("name", ["../secrets/s", "victim/eviction", "..", ".", "x%2Fy"])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import subprocess
@@ -9,11 +10,14 @@ import sys
 import threading
 import time
 from contextlib import ExitStack
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Protocol
 
 import pytest
 
-from konductor_core import Konductor
+from konductor_core import Konductor, Settings
+from konductor_core.controller.leader import MARGIN, Leader
+from konductor_core.controller.store import Store
 from tests.servers import until
 
 if TYPE_CHECKING:
@@ -127,6 +131,20 @@ def test_a_leader_that_cannot_renew_stops_before_its_lease_ends(fresh_server: Fr
     server.resume()
     until(lambda: first.leads or second.leads, "one of them leads", timeout=20)
     assert not (first.leads and second.leads)
+
+
+async def test_the_work_ends_a_margin_before_the_lease_does(any_server):
+    """So it has stopped when another replica begins, although a cancellation takes time."""
+    lease = SimpleNamespace(expires_in=MARGIN + 0.05, lost=asyncio.Event())
+
+    async def work():
+        lease.expires_in = MARGIN - 0.05
+        await asyncio.Event().wait()
+
+    settings = Settings.load({"redis_url": any_server.url})
+    async with Store(settings) as store, asyncio.timeout(20):
+        await Leader(store, settings, work)._lead(lease)
+    assert 0 < lease.expires_in < MARGIN
 
 
 def test_without_redis_no_replica_leads_and_all_keep_trying(fresh_server: FreshServer, start: Start) -> None:

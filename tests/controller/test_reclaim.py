@@ -80,6 +80,23 @@ async def test_leases_of_pods_that_ended_while_no_controller_ran_are_released_at
             await only(stage)
 
 
+@pytest.mark.parametrize("named", [{}, {"pod": "a"}], ids=["by uid alone", "by name"])
+@pytest.mark.parametrize(
+    "metadata", [{}, {"labels": {}}, {"deletionTimestamp": "2026-12-14T22:30:00Z", "finalizers": ["example.org/x"]}]
+)
+async def test_a_running_pod_keeps_its_lease_when_those_of_others_are_released(any_server, named, metadata):
+    """The pod is watched, has no label, or terminates. Two rounds make sure that its own lease was checked."""
+    async with Stage(any_server.url) as stage:
+        await stage.konductor.semaphore("s").define(2)
+        uid = await pods.new(stage, "a", metadata=metadata)
+        await pods.acquire(stage, "running", uid=uid, **named)
+        async with stage.controller():
+            for dead in ("11111111-0000-4000-8000-000000000001", "11111111-0000-4000-8000-000000000002"):
+                await pods.acquire(stage, "gone", uid=dead)
+                await eventually(lambda: holders_without(stage, "gone"), "the lease of a pod that is gone is released")
+            assert await holders(stage) == {"running"}
+
+
 async def test_a_new_pod_of_the_same_name_keeps_its_leases_and_takes_over_shared_ones(any_server: Server) -> None:
     async with Stage(any_server.url) as stage:
         await stage.konductor.semaphore("s").define(5)

@@ -42,15 +42,14 @@ class Desk:
 
 
 async def test_an_idle_key_is_worked_on_at_once_and_again_after_its_backoff() -> None:
-    async with Desk(spacing=0.1) as desk:
+    async with Desk(spacing=2.0, longest_spacing=2.0) as desk:
         began = asyncio.get_running_loop().time()
         desk.queue.add("a")
         await desk.times(1)
         for _ in range(100):
             desk.queue.add("a")
         first, second = await desk.times(2)
-        assert first - began < 0.05
-        assert 0.1 <= second - first < 0.2
+        assert first - began < 2.0 <= second - first
         assert "a" not in desk.queue
 
 

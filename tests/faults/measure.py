@@ -49,14 +49,25 @@ class Loss(NamedTuple):
     lost_arrivals: int
 
 
-def measure(lag_ms: int, min_replicas: int) -> Loss:
-    """Run one round in which the master is killed, and its replica promoted by hand."""
+def measure(lag_ms: int, min_replicas: int, *, cut_off: bool = False) -> Loss:
+    """Run one round in which the master is killed, and its replica promoted by hand.
+
+    A master that is `cut_off` has lost its replica a second before.
+    """
+
+    def strike() -> None:
+        if cut_off:
+            link.refuse()
+            link.cut()
+            threading.Event().wait(SECONDS)
+        master.kill()
+
     with Server("redis", _directory(), tcp=True) as master, Server("redis", _directory(), tcp=True) as replica:
         with Proxy(master) as link, replica.client(decode_responses=True) as client:
             client.replicaof("127.0.0.1", str(link.port))
             until(lambda: client.role()[3] == "connected", "the replica follows", timeout=30)
             link.delay(lag_ms / 1000)
-            told = _use(master.tcp_url, min_replicas, master.kill)
+            told = _use(master.tcp_url, min_replicas, strike)
             link.cut()  # what was on its way is lost
             link.refuse()
         with replica.client(decode_responses=True) as client:
@@ -96,6 +107,7 @@ def _use(url: str, min_replicas: int, strike: Callable[[], None]) -> tuple[set[s
                 (lambda name: barrier.arrive(holder=name), arrivals),
             )
         ]
+        until(lambda: grants and arrivals, "writes are acknowledged")
         threading.Event().wait(SECONDS)
         strike()
         for thread in threads:

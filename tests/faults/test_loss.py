@@ -10,7 +10,7 @@ from tests.faults.measure import measure, measure_sentinel
 
 def test_nothing_is_lost_that_a_replica_had_to_acknowledge() -> None:
     """Neither grants nor arrivals."""
-    loss = measure(lag_ms=20, min_replicas=1)
+    loss = measure(lag_ms=20, min_replicas=1, cut_off=True)
     say(str(loss))
     assert loss.grants > 0
     assert loss.arrivals > 0
@@ -19,7 +19,7 @@ def test_nothing_is_lost_that_a_replica_had_to_acknowledge() -> None:
 
 def test_without_that_a_failover_loses_what_was_on_its_way_to_the_replica() -> None:
     """Control for the test above: if nothing is lost here, the measurement does not work."""
-    loss = measure(lag_ms=5_000, min_replicas=0)  # more than it takes to kill the master and cut the link
+    loss = measure(lag_ms=20, min_replicas=0, cut_off=True)
     say(str(loss))
     assert loss.lost_grants > 0
     assert loss.lost_arrivals > 0

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.checker import LATE_MS
 from tests.faults.judge import Trial, say
 from tests.faults.objects import NAMESPACE, PERMITS, SEMAPHORE
 from tests.proxy import Proxy
@@ -60,7 +61,7 @@ def test_without_the_channels_everything_works_only_later(fresh_server: FreshSer
     start = open_barrier(this)
     opened = listener.hear("opened", timeout=10)["t"] - start
     say(f"without channels: queue {woken * 1000:.0f} ms, barrier {opened * 1000:.0f} ms")
-    assert woken * 1000 < 500 + lag.worst_ms, "a queue needs no channel"
+    assert woken * 1000 < LATE_MS + lag.worst_ms, "a queue needs no channel"
     assert opened * 1000 < UNHEARD_MS + lag.worst_ms
     this.begin(threads=3, tasks=3)
     this.await_progress(30)

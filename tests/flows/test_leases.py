@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 import pytest
 
 from konductor_core.errors import LeaseLost, NotFound, Unavailable
@@ -91,6 +93,19 @@ def test_a_late_answer_to_the_confirmation_does_not_shorten_a_lease_that_was_ren
     renewed(stage, 60_000)
     assert hold.deadline == nearly(1060)
     assert hold.take_confirmation() is None
+
+
+@pytest.mark.parametrize(
+    "own_ms, asked_ms, deadline", [(30_000, 5_000, 1005), (30_000, 60_000, 1030), (30_000, 0, 1030), (0, 5_000, 1005)]
+)
+def test_an_unanswered_renewal_to_another_ttl_leaves_the_earlier_deadline(own_ms, asked_ms, deadline):
+    hold = a_hold(own_ms)
+    hold.deadline = hold.deadline if own_ms else math.inf
+    stage = Stage(prolong(hold, asked_ms))
+    assert hold.deadline == nearly(deadline), "Redis may have the call already"
+    stage.fail(AWAY)
+    stage.fail(AWAY)
+    assert (stage.error, hold.deadline) == (AWAY, nearly(deadline))
 
 
 def test_a_renewal_counts_from_before_it_was_sent() -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from tests.cli.running import forks
-from tests.servers import own_time
+from tests.servers import Stopwatch
 
 if TYPE_CHECKING:
     import signal
@@ -190,9 +190,9 @@ def processes(mark: str) -> dict[int, str]:
 
 def wait_until(condition: Callable[[], bool], patience: float = 10.0) -> bool:
     """Return whether the condition holds within `patience` seconds."""
-    deadline = own_time() + patience
+    watch = Stopwatch()
     pause = threading.Event()
-    while own_time() < deadline:
+    while watch.seconds < patience:
         if condition():
             return True
         pause.wait(0.02)

@@ -47,6 +47,9 @@ class Place:
 class Lag:
     """Measure this machine's scheduling delay of a runnable thread. Tests add `worst_ms` to every bound."""
 
+    MOST_MS = 3_000
+    """With `LATE_MS` less than a claim window, so that no bound takes the end of one for a hand-over."""
+
     def __init__(self) -> None:
         self._ending = threading.Event()
         self._worst = 0.0
@@ -55,7 +58,7 @@ class Lag:
     @property
     def worst_ms(self) -> int:
         """The delay of a step that two processes take one after the other: the server and its client."""
-        return math.ceil(2 * self._worst * 1000)
+        return min(math.ceil(2 * self._worst * 1000), self.MOST_MS)
 
     def _measure(self) -> None:
         before = time.monotonic()

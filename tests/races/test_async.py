@@ -15,7 +15,7 @@ from konductor_core.errors import LeaseLost, Unavailable
 from konductor_core.flows.permits import Released
 from konductor_core.handles._async.permits import AsyncSemaphore
 from tests.proxy import Proxy
-from tests.servers import own_time, until
+from tests.servers import Stopwatch, until
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
@@ -242,10 +242,10 @@ def test_to_open_a_connection_to_wait_on_takes_no_longer_than_the_wait(any_serve
     took: list[float] = []
 
     async def impatient(verb: Awaitable[object]) -> None:
-        start = own_time()
+        watch = Stopwatch()
         with pytest.raises(Unavailable, match="does not answer"):
             await verb
-        took.append(own_time() - start)
+        took.append(watch.seconds)
 
     with Proxy(any_server) as proxy:
         url = f"redis://127.0.0.1:{proxy.port}/1"

@@ -308,6 +308,17 @@ def test_a_copy_of_a_lease_leaves_the_lease_itself_usable(k: Konductor) -> None:
     assert in_use(k) == 0
 
 
+@pytest.mark.parametrize("ttl, boot, is_held", [("1h", None, True), ("1h", "another", False), (0, "another", True)])
+def test_a_pickled_lease_has_no_time_left_by_the_clock_of_another_machine(k, monkeypatch, ttl, boot, is_held):
+    k.mutex("lock").define()
+    with k.semaphore("one").acquire(ttl=ttl, force=True) as lease:
+        with k.acquire_all({"mutex/lock": 1}, ttl=ttl, force=True) as leases:
+            pickled = [pickle.dumps(each) for each in (lease, leases)]
+        if boot:
+            monkeypatch.setattr("konductor_core.handles.holding.boot_id", lambda: boot)
+        assert [pickle.loads(each).expires_in > 0 for each in pickled] == [is_held] * 2
+
+
 def test_handles_and_guards_pickle(k: Konductor) -> None:
     for handle in (k, k.semaphore("one"), k.semaphore("one").guard()):
         copy = pickle.loads(pickle.dumps(handle))

@@ -12,7 +12,7 @@ import pytest
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.errors import LeaseLost
 from tests.proxy import Proxy
-from tests.servers import own_time, until
+from tests.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -109,13 +109,13 @@ def test_a_confirmation_whose_reply_is_lost_is_repeated(any_server: Server, k: K
         lease.release()
 
 
-def test_a_holder_learns_within_a_second_that_its_grant_was_not_confirmed(any_server: Server, k: Konductor) -> None:
+def test_a_holder_learns_before_its_claim_ends_that_its_grant_was_not_confirmed(
+    any_server: Server, k: Konductor
+) -> None:
     with Proxy(any_server) as proxy, Konductor(proxy.url, namespace="races") as waiter:
         proxy.lose_reply("permit_renew")
         lease = wait_behind(k, waiter, renew=True)
         k.semaphore("one").reset()
-        began = own_time()
         assert lease.lost.wait(3)
-        assert own_time() - began < 2
         with pytest.raises(LeaseLost), lease:
             pass

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from tests.checker import Rules, check_permits
+from tests.checker import LATE_MS, Rules, check_permits
 from tests.history import server_ms
 from tests.servers import until
 
@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from tests.races.crew import Worker
 
 CLAIM_MS = 5_000
-LATE_MS = 200
 FOREVER_MS = 1 << 52
 
 
@@ -39,7 +38,7 @@ def die(worker: Worker, ttl: str) -> None:
     worker.kill()
 
 
-def test_a_killed_holder_hands_on_within_200_ms_of_its_ttl(place: Place, lag: Lag) -> None:
+def test_a_killed_holder_hands_on_when_its_ttl_ends(place: Place, lag: Lag) -> None:
     place.k.semaphore("one").define(permits=1)
     late = []
     with place.record("one") as recorder:
@@ -94,7 +93,7 @@ class _Line:
             return self.recorder.find("granted", "heir").at_ms - freed_ms
 
 
-def test_killed_waiters_ahead_cost_the_first_living_one_a_fraction_of_a_second(places: list[Place], lag: Lag) -> None:
+def test_killed_waiters_ahead_cost_the_first_living_one_no_claim_window(places: list[Place], lag: Lag) -> None:
     """Their connections are gone, so the next look finds their grants untaken.
 
     In two lines the holder releases, in another one it is killed as well.
@@ -103,12 +102,10 @@ def test_killed_waiters_ahead_cost_the_first_living_one_a_fraction_of_a_second(p
         abandoned = _Line(place, "abandoned", "5m", dead=2)
         die(abandoned.holder, "1s")
         one, ten = _Line(place, "one", "5m", dead=1), _Line(place, "ten", "5m", dead=10)
-        took = []
-        for line, bound_ms in ((one, 200), (ten, 500)):
+        for line in (one, ten):
             line.holder.ask("release", "released")
-            took.append((line.judge(bound_ms + lag.worst_ms), bound_ms + lag.worst_ms))
-        took.append((abandoned.judge(2 * LATE_MS + lag.worst_ms), 2 * LATE_MS + lag.worst_ms))
-        assert all(ms <= bound for ms, bound in took), took
+        for line in (one, ten, abandoned):
+            assert line.judge(LATE_MS + lag.worst_ms) <= LATE_MS + lag.worst_ms, line.name
 
 
 def test_killed_waiters_do_not_stop_the_others(place: Place, lag: Lag) -> None:

@@ -7,7 +7,7 @@ import random
 import time
 from typing import TYPE_CHECKING, Any
 
-from tests.checker import Rules, check_permits
+from tests.checker import LATE_MS, Rules, check_permits
 from tests.history import Event, server_ms, stream_of
 from tests.races.conftest import NAMESPACE
 from tests.races.test_race_for_permits import FOREVER_MS, holder_of, victim_among
@@ -52,7 +52,7 @@ def test_each_key_has_one_holder_while_racers_are_killed_and_then_all_vanish(pla
     for key in range(KEYS):
         entries: Any = place.client.xrange(stream_of(NAMESPACE, "mutex", f"table/key-{key}"))
         events = [Event.of(*entry) for entry in entries]
-        assert check_permits(events, Rules(late_ms=200 + slow, script_ms=2 + slow, away=away)) == []
+        assert check_permits(events, Rules(late_ms=LATE_MS + slow, script_ms=2 + slow, away=away)) == []
         grants += sum(event.type == "granted" for event in events)
     assert grants > KEYS / 2, "they raced"
 

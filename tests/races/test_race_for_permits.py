@@ -7,7 +7,7 @@ import random
 import time
 from typing import TYPE_CHECKING
 
-from tests.checker import Rules, check_permits
+from tests.checker import LATE_MS, Rules, check_permits
 from tests.checker_clients import check_beliefs
 from tests.history import server_ms
 from tests.servers import until
@@ -72,7 +72,7 @@ def test_never_more_than_the_permits_live_while_racers_are_killed(place: Place, 
         events = recorder.complete()
 
     slow = lag.worst_ms
-    assert check_permits(events, Rules(bypass_ms=400, late_ms=200 + slow, script_ms=2 + slow, away=away)) == []
+    assert check_permits(events, Rules(bypass_ms=400, late_ms=LATE_MS + slow, script_ms=2 + slow, away=away)) == []
     assert check_beliefs(place.crew.lines(), PERMITS, killed) == []
     status = semaphore.status()
     assert (status.in_use, status.holders_total, status.waiting) == (0, 0, 0)

@@ -1,11 +1,13 @@
-"""A completion is not reported as done before enough replicas acknowledge it, even if it is repeated."""
+"""With MIN_REPLICAS, no write is reported as done before enough replicas acknowledge it, even if it is repeated."""
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
@@ -13,6 +15,50 @@ from tests.servers import until
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
+
+WRITES = {
+    "acquire": lambda k: k.semaphore("x").acquire(timeout=0),
+    "lock": lambda k: k.mutex("x").lock(timeout=0),
+    "read": lambda k: k.rwmutex("x").read(timeout=0),
+    "lead": lambda k: k.lease("x").acquire(timeout=0),
+    "acquire_all": lambda k: k.acquire_all({"semaphore/x": 1, "mutex/x": 1}, timeout=0),
+    "begin": lambda k: k.once("x").begin(timeout=0),
+    "complete": lambda k: k.once("begun").complete(holder="a"),
+    "arrive": lambda k: k.barrier("x").arrive("a"),
+    "arrive_and_wait": lambda k: k.barrier("x").arrive_and_wait("a", timeout=0),
+    "fail a barrier": lambda k: k.barrier("x").fail("broken"),
+    "reopen a barrier": lambda k: k.barrier("x").reopen("1h"),
+    "add": lambda k: k.waitgroup("x").add("b"),
+    "done": lambda k: k.waitgroup("x").done("a"),
+    "fail a wait group": lambda k: k.waitgroup("x").fail("broken"),
+    "reopen a wait group": lambda k: k.waitgroup("failed").reopen(),
+    "open": lambda k: k.gate("x").open(),
+}
+
+
+@pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
+@pytest.mark.parametrize("is_async", [False, True], ids=["threads", "asyncio"])
+def test_no_write_succeeds_on_a_master_without_its_replica(any_server, write, is_async):
+    with Konductor(any_server.url, namespace="races") as k:
+        k.semaphore("x").define(1)
+        k.barrier("x").define(1)
+        for make in (k.mutex, k.rwmutex, k.lease, k.once, k.waitgroup, k.gate):
+            make("x").define()
+        k.waitgroup("x").add("a")
+        k.waitgroup("failed").define()
+        k.waitgroup("failed").fail("broken")
+        k.once("begun").define()
+        k.once("begun").begin(holder="a")
+    settings = Settings.load(
+        {"redis_url": any_server.url, "namespace": "races", "min_replicas": 1, "socket_timeout_ms": 1}
+    )
+
+    async def in_a_task():
+        async with AsyncKonductor(settings=settings) as k:
+            await write(k)
+
+    with Konductor(settings=settings) as k, pytest.raises(Unavailable, match="0 of 1 replicas acknowledged"):
+        asyncio.run(in_a_task()) if is_async else write(k)
 
 
 def test_a_completion_that_too_few_replicas_have_is_not_called_one_however_often_it_is_said(

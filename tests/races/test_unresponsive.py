@@ -15,7 +15,7 @@ from konductor_core.errors import Unavailable
 from tests.clusters import ClusterSet
 from tests.proxy import Proxy
 from tests.sentinels import SERVICE, SentinelSet
-from tests.servers import own_time
+from tests.servers import Stopwatch
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -52,10 +52,10 @@ def test_waits_end_soon_after_their_deadlines(proxy: Proxy) -> None:
     took: list[float] = []
 
     def wait(konductor: Konductor, verb: Callable[[Konductor], object]) -> None:
-        start = own_time()
+        watch = Stopwatch()
         with konductor, pytest.raises(Unavailable, match="does not answer"):
             verb(konductor)
-        took.append(own_time() - start)
+        took.append(watch.seconds)
 
     verbs: list[Callable[[Konductor], object]] = [
         lambda k: k.semaphore("one").acquire(timeout="400ms"),

@@ -1,17 +1,19 @@
 """Base of the state machines: one backend per example, and steps that are compared with a model.
 
 On fakeredis time stands still between moves. On a real server it runs on, so durations are whole multiples of five
-seconds, every move adds some milliseconds, and an example that took longer than real time allows ends early.
+seconds, and every move adds some milliseconds. An example that took longer than real time allows does not count:
+another one takes its place, and the test fails if too few were compared to their end.
 """
 
 from __future__ import annotations
 
 import os
+import sys
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final, cast
 
 import pytest
-from hypothesis import HealthCheck, Phase, settings
+from hypothesis import HealthCheck, Phase, reject, settings
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from tests.scripts.conftest import fake_bench, real_bench
@@ -36,19 +38,31 @@ def profile(quick: int, deep: int, steps: int) -> settings:
         max_examples=deep if DEEP else quick,
         stateful_step_count=2 * steps if DEEP else steps,
         deadline=None,
+        derandomize=not DEEP,
         suppress_health_check=list(HealthCheck),
         phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
         print_blob=True,
     )
 
 
-def try_out(make: Callable[[], RuleBasedStateMachine], how: settings) -> None:
+def try_out(make: Callable[[], ComparingMachine], how: settings) -> None:
     """Run examples of the machine that `make` returns."""
-    run_state_machine_as_test(cast("Any", make), settings=how)
+    compared: list[bool] = []
+
+    def counted() -> ComparingMachine:
+        machine = make()
+        machine.compared = compared
+        return machine
+
+    run_state_machine_as_test(cast("Any", counted), settings=how)
+    assert sum(compared) >= how.max_examples, f"{compared.count(False)} examples took more than {PATIENCE:g} s"
 
 
 class ComparingMachine(RuleBasedStateMachine):
     """A backend of its own; `server` None is fakeredis."""
+
+    compared: list[bool]
+    """For each example so far, whether it was compared to its end."""
 
     def __init__(self, server: Server | None) -> None:
         super().__init__()
@@ -89,6 +103,9 @@ class ComparingMachine(RuleBasedStateMachine):
         return ms + MOVE
 
     def teardown(self) -> None:
+        self.compared.append(self.in_time)
         self.bench.k.close()
         self.bench.client.close()
         self._patch.undo()
+        if not self.compared[-1] and sys.exception() is None:
+            reject()

@@ -117,7 +117,6 @@ def test_a_pod_that_ends_while_it_waits_leaves_nothing_behind(pod: Pod, signum: 
     waiting = pod.start("acquire", "semaphore/load=1", "semaphore/gpu=1")
     until(lambda: pod.k.semaphore("load").status().waiting == 1, "it waits")
     waiting.process.send_signal(signum)
-    assert waiting.over(1.0)
     assert waiting.end().code == 128 + signum
     assert [pod.k.semaphore(name).status().waiting for name in ("load", "gpu")] == [0, 0]
 

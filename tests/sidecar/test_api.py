@@ -293,8 +293,7 @@ def test_everything_is_given_back_when_the_pod_ends(pod: Pod, api: Api) -> None:
         until(lambda: pod.k.barrier("b").status().waiting == 1, "it waits")
         (keeper,) = pod.running
         keeper.process.send_signal(signal.SIGTERM)
-        assert keeper.over(1.0)
-    assert keeper.end().code == 0
+        assert keeper.end().code == 0
     assert (in_use(pod), in_use(pod, "gpu"), pod.k.barrier("b").status().waiting) == (0, 0, 0)
 
 

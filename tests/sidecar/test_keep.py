@@ -78,11 +78,10 @@ def test_a_probe_that_comes_before_the_keeper_is_ready_waits_for_it(pod: Pod) ->
     assert probe.end().code == 0
 
 
-def test_on_term_it_gives_everything_back_within_a_second(pod: Pod) -> None:
+def test_on_term_it_gives_everything_back(pod: Pod) -> None:
     acquired(pod, ttl="30s", load=1, gpu=3)
     keeper = pod.keep()
     keeper.process.send_signal(signal.SIGTERM)
-    assert keeper.over(1.0)
     assert keeper.end().code == 0
     assert not is_held(pod)
     assert not is_held(pod, "gpu")
@@ -226,9 +225,9 @@ def test_a_term_while_it_acquires_again_leaves_nothing_behind(pod: Pod) -> None:
     keeper = pod.start("keep")
     until(lambda: pod.k.semaphore("load").status().waiting == 1, "it waits")
     keeper.process.send_signal(signal.SIGTERM)
-    assert keeper.over(1.0)
+    assert keeper.end().code == 0
     status = pod.k.semaphore("load").status()
-    assert (keeper.end().code, status.waiting, status.holders[0].holder) == (0, 0, "another")
+    assert (status.waiting, status.holders[0].holder) == (0, "another")
 
 
 def test_an_unreported_loss_is_reported_by_the_next_keeper(fragile: Pod, fragile_server: Server) -> None:

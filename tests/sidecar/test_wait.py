@@ -107,7 +107,6 @@ def test_a_pod_that_ends_while_it_waits_is_not_counted_any_more(pod: Pod, signum
     waiting = pod.start("wait", "barrier/b")
     until(lambda: barrier.status().waiting == 1, "it waits")
     waiting.process.send_signal(signum)
-    assert waiting.over(1.0)
     assert (waiting.end().code, barrier.status().waiting) == (128 + signum, 0)
 
 

@@ -22,7 +22,7 @@ from tests.core.test_history import EVENTS, OBJECTS
 from tests.past import remember
 from tests.proxy import Proxy
 from tests.scenes import MINUTE, NOW, barrier, mutex
-from tests.servers import own_time
+from tests.servers import Stopwatch
 from tests.ui.serving import queue, serve
 
 if TYPE_CHECKING:
@@ -120,9 +120,9 @@ def test_histories_are_read_together_as_redis_may_be_far_away(k: Konductor, valk
     refs = [ObjectRef("Mutex", "etl", f"m{number}") for number in range(40)]
     with Proxy(valkey_server) as proxy, Konductor(proxy.url, namespace="etl") as far:
         proxy.delay(0.2)
-        began = own_time()
+        watch = Stopwatch()
         found = Histories(far, lambda: False).of(refs)
-        assert own_time() - began < 40 * 0.2
+        assert watch.seconds < 40 * 0.2
     assert all(found.values())
 
 

@@ -16,7 +16,7 @@ import aiohttp
 import pytest
 
 from tests.certificates import Authority
-from tests.servers import free_port, own_time
+from tests.servers import Stopwatch, free_port
 from tests.webhook.pods import pod
 from tests.webhook.serving import review
 
@@ -77,9 +77,9 @@ async def get(url: str) -> int:
 
 
 async def until_status(url: str, *statuses: int) -> int:
-    deadline = own_time() + 30
+    watch = Stopwatch()
     while (status := await get(url)) not in statuses:
-        assert own_time() < deadline, f"{url} answers {status}"
+        assert watch.seconds < 30, f"{url} answers {status}"
         await asyncio.sleep(0.02)
     return status
 

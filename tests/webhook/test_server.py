@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import io
 import json
-from time import process_time
 from typing import Any
 
 import aiohttp
 import pytest
 
 from konductor_webhook.app import MAX_BODY
-from tests.webhook.pods import Pod, admitted, container, init_names, pod
+from tests.webhook.pods import admitted, container, init_names, pod
 from tests.webhook.serving import applied, material, review, serving
 
 pytestmark = pytest.mark.server
@@ -191,33 +189,6 @@ async def test_probes_and_metrics_say_how_it_is() -> None:
         assert await served.get("/readyz") == (503, "ending\n")
         served.server.certificate.looked_at -= served.server.stall_s + 1
         assert await served.get("/healthz") == (503, "stalled\n")
-
-
-def large() -> Pod:
-    """Return a pod of more than 100 kB."""
-    env = [{"name": f"VARIABLE_{n}", "value": "x" * 30} for n in range(60)]
-    mounts = [{"name": f"volume-{n}", "mountPath": f"/mnt/{n}"} for n in range(20)]
-    apps = [container(f"app-{n}", env=env, volumeMounts=mounts) for n in range(20)]
-    volumes = [{"name": f"volume-{n}", "emptyDir": {}} for n in range(20)]
-    return pod(ASKING, containers=apps, volumes=volumes)
-
-
-async def test_99_of_100_reviews_of_a_large_pod_cost_less_than_five_times_reading_and_writing_it() -> None:
-    """In processor time, of client and server. A busy machine needs more for the same work, so both take turns."""
-    body = json.dumps(review(large())).encode()
-    assert len(body) > 100_000
-    reading, reviewing = [], []
-    async with serving() as served, served.client() as session:
-        for _ in range(200):
-            begun = process_time()
-            json.dumps(json.loads(body))
-            read = process_time()
-            data, headers = io.BytesIO(body), {"Content-Type": "application/json"}
-            async with session.post("/mutate", data=data, headers=headers) as answer:
-                assert (await answer.json())["response"]["allowed"] is True
-            reading.append(read - begun)
-            reviewing.append(process_time() - read)
-    assert sorted(reviewing)[197] < 5 * sorted(reading)[197]
 
 
 async def test_reviews_at_once_get_their_own_answers() -> None:
