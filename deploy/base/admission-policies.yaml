@@ -27,7 +27,7 @@ spec:
     - expression: >-
         object.metadata.name == 'konductor-connection' ||
         (object.metadata.name in ['konductor-redis', 'konductor-redis-tls']
-        && object.metadata.namespace == 'konductor-system')
+        && request.namespace == 'konductor-system')
       message: The controller may write its own Secrets only.
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -68,7 +68,7 @@ def test_a_job_made_by_hand_belongs_to_the_night_that_its_annotation_names(names
     annotated = namespace("annotate", "--local", "-f", "-", "-o", "yaml", scheduled, given=made)
     namespace("create", "-f", "-", given=annotated)
     namespace("wait", "--for=condition=Complete", "job/again", "--timeout=60s")
-    assert "2026-12-14: 1,402 sales in shop 2" in namespace("logs", "job/again", "--all-pods", "--container=extract")
+    assert "2026-12-14: 1,402 sales in shop 2" in namespace("logs", "--selector=job-name=again", "--container=extract")
     namespace("create", "job", "now", "--from=cronjob/extract")
     runs = r"{.items[*].metadata.annotations['konductor\.io/run']}"
     until(

@@ -24,7 +24,7 @@ spec:
     - expression: >-
         object.metadata.name == 'konductor-connection' ||
         (object.metadata.name in ['{{ .Values.redis.passwordSecret }}', 'konductor-redis-tls']
-        && object.metadata.namespace == '{{ .Release.Namespace }}')
+        && request.namespace == '{{ .Release.Namespace }}')
       message: The controller may write its own Secrets only.
 ---
 {{ include "konductor.policyBinding" (tuple . "controller" "konductor-controller-secrets") }}
