@@ -15,6 +15,11 @@ local function rename(object, who)
 end
 
 local function count_arrival(object, who, pod)
+  -- A pod that has ended counts in one cycle. If an earlier release has counted it in this one, its work is noted.
+  local counted_in = (ARGV[7] or '') ~= '' and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
+  if counted_in and (counted_in ~= number(object, 'cycle') or notes.get(object, 'tried', who.uid)) then
+    return ALREADY
+  end
   local is_new = participants.is_new(object, object.arrivals, who)
   if is_new and object.state.phase ~= 'Waiting' and arrived(object) >= number(object, 'expected') then
     return OPEN

@@ -15,7 +15,6 @@ from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
-from konductor_core.values.participants import Participant
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.waitgroups import Counted
     from konductor_core.models.failures import Failure
     from konductor_core.storage.keys import ObjectKeys
+    from konductor_core.values.participants import Participant
 
 __all__ = [
     "EXPECTED",
@@ -291,11 +291,6 @@ def arrive_once(
     """
     if keys.kind is Kind.WAITGROUP:
         return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request, replicas=replicas))
-    counted = yield Command(("ZSCORE", keys.cycles, Participant.of(arrival).uid))
-    if counted is not None:
-        return barriers.Arrived(
-            counted=False, arrived=0, expected=0, cycle=int(counted), phase="Open", epoch="", repeated=True
-        )
     return (
         yield from barriers.arrive(
             keys,

@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from konductor_core import Kind, Konductor, WouldBlock
+from konductor_core.pods.annotations import WORK
+from tests.controller import pods, workloads
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.servers import until
@@ -150,3 +152,46 @@ async def test_an_empty_redis_is_restored_from_the_statuses_of_the_release(past,
             for lease in leases:
                 await lease.renew()
             assert not (await stage.konductor.barrier("x").arrive("a")).counted
+
+
+@pytest.mark.parametrize(
+    "kind, spec",
+    [(Kind.BARRIER, {"expected": 9}), (Kind.BARRIER, {"expected": 9, "cyclic": True}), (Kind.WAITGROUP, {})],
+)
+async def test_jobs_that_the_release_has_counted_a_moment_ago_do_not_count_again(
+    past, any_server, tmp_path, monkeypatch, *, kind, spec
+):
+    async def run(*names, work=""):
+        """Run a Job of each name to its end. Only the present webhook names the `work`."""
+        for name in names:
+            owner = await pods.job(stage, name, 1)
+            notes = {annotation: "x"} | ({WORK: name} if work else {})
+            await pods.new(stage, name + work, metadata={"annotations": notes, "ownerReferences": [owner]})
+            await pods.end(stage, name + work)
+
+    def counted():
+        status = stage.api.status(kind, "x")
+        return status["arrived"] if kind is Kind.BARRIER else 9 - status["counter"]
+
+    annotation = "konductor.io/arrive-barrier" if kind is Kind.BARRIER else "konductor.io/done-waitgroup"
+    async with Stage(any_server.url) as stage:
+        monkeypatch.setenv("PYTHONPATH", past)
+        async with process(stage, tmp_path) as old:
+            await stage.api.apply(kind, "x", spec)
+            await eventually(lambda: "epoch" in stage.api.status(kind, "x"), "it is defined", 60)
+            if kind is Kind.WAITGROUP:
+                await stage.konductor.waitgroup("x").add(count=9)
+            await run("extract")
+            await eventually(lambda: counted() == 1, "the release has counted it")
+            old.process.terminate()
+            await old.ended()
+        async with stage.controller() as controller:
+            settled = controller.arrivals._settled
+            await eventually(lambda: settled.get(pods.uid_of(stage, "extract")), "the pod was looked at")
+            await workloads.remove_job(stage, "extract")
+            await pods.delete(stage, "extract")
+            await run("extract", "other", work="-again")
+            for name in ("extract-again", "other-again"):
+                await eventually(lambda name=name: settled.get(pods.uid_of(stage, name)), "it has arrived")
+        status = await getattr(stage.konductor, kind.key)("x").status()
+        assert (status.arrived if kind is Kind.BARRIER else 9 - status.counter) == 2

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from konductor_core import AsyncKonductor, Denied, WaitTimeout
+from konductor_core import AsyncKonductor, Denied, Konductor, Unavailable, WaitTimeout
 from konductor_core.flows import barriers, upkeep
 from konductor_core.values.identity import Kind
 from konductor_core.values.participants import COPY, VARIABLES, participant_of
@@ -76,6 +76,14 @@ def test_a_pool_that_works_through_the_upgrade_counts_all_its_pods(bench, kind):
 @BOTH
 def test_a_controller_of_an_earlier_release_finds_what_was_counted(bench, kind):
     assert latch(bench, kind)(pod(FIRST, "0"), f"{FIRST}/0") == [True, False]
+
+
+def test_the_repeated_arrival_of_a_pod_waits_for_replicas_too(real):
+    real.barrier(2, "x")
+    with Konductor(settings=real.k.settings._replace(socket_timeout_ms=1_000)) as k:
+        for request in ("first", "second"):
+            with pytest.raises(Unavailable, match="0 of 1 replicas"):
+                k.driver.run(upkeep.arrive_once(real.keys("x", Kind.BARRIER), pod(FIRST), request, replicas=1))
 
 
 def test_a_new_attempt_counts_in_the_next_cycle_and_an_old_one_does_not(bench):

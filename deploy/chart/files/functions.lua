@@ -1,5 +1,5 @@
-#!lua name=konductor_d6b86febbd
-local LIBRARY = 'konductor_d6b86febbd'
+#!lua name=konductor_89c24d0d79
+local LIBRARY = 'konductor_89c24d0d79'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3255,6 +3255,10 @@ local function rename(object, who)
   end
 end
 local function count_arrival(object, who, pod)
+  local counted_in = (ARGV[7] or '') ~= '' and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
+  if counted_in and (counted_in ~= number(object, 'cycle') or notes.get(object, 'tried', who.uid)) then
+    return 'already'
+  end
   local is_new = participants.is_new(object, object.arrivals, who)
   if is_new and object.state.phase ~= 'Waiting' and arrived(object) >= number(object, 'expected') then
     return 'open'

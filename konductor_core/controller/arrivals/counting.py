@@ -203,8 +203,8 @@ class Arrivals:
         if not pod.work and who.uid != pod.uid and await self._store.run(upkeep.has_arrived(keys, pod.uid)):
             return  # an earlier release has counted it, and its Job is no longer there to say how
         try:
-            # The pod's uid as request ID: a retry within a minute gets the first answer.
-            request, replicas = f"pod/{pod.uid}", self._store.driver.replicas
+            # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
+            request, replicas = f"ended/{pod.uid}", self._store.driver.replicas
             arrived = await self._store.run(
                 upkeep.arrive_once(keys, who, request, renames=not is_due, replicas=replicas)
             )
