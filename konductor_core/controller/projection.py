@@ -101,7 +101,7 @@ def project(
 def _keys(keys: KeysStatus, room: int) -> dict[str, Any]:
     """Return the fields that list the keys of an object, each with what can be restored of it."""
     rows = []
-    for status in sorted(keys.statuses, key=lambda each: (-each.created_ms, each.key)):
+    for status in sorted(keys.statuses, key=lambda each: (each.created_ms, each.key), reverse=True):
         left_out = _NOT_OF_KEYS | status.spec.to_dict().keys()
         row = {name: value for name, value in _document(status, {}, room).items() if name not in left_out}
         for holder in row.get("holders", ()):

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from konductor_core.controller.projection import MAX_BYTES, Problem, project, project_absent, status_patch
+from konductor_core.flows.snapshots import KeysStatus
 from konductor_core.models import (
     SPECS,
     Arrival,
@@ -253,3 +254,10 @@ def test_a_once_has_a_condition_that_can_be_waited_for(
     holders = changes.pop("holders", ())
     done = project(leased(OnceStatus, *holders, **changes), {}, 1)["conditions"][1]
     assert (done["type"], (done["status"], done["reason"], done["message"])) == ("Done", condition)
+
+
+def test_of_two_keys_of_one_millisecond_the_one_that_is_shown_is_listed_first():
+    statuses = tuple(barrier(key=night) for night in ("monday", "tuesday"))
+    keys = KeysStatus(statuses=statuses, total=2, busy=0, longest_ms=0, now_ms=NOW, next_change_ms=-1)
+    shown = project(barrier(), {}, 1, keys=keys)
+    assert [shown["key"], *(each["key"] for each in shown["keys"])] == ["tuesday", "tuesday", "monday"]
