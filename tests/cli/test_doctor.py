@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from tests.servers import Server
 
 NAMES = ["connection", "server", "topology", "memory", "persistence", "replicas", "clock", "rights", "channel"]
-NAMES += ["functions", "scripts"]
+NAMES += ["functions"]
 QUICK = {"KONDUCTOR_RETRIES": "0"}
 LASTING = {"appendonly": "yes"}
 
@@ -40,7 +40,8 @@ def examined(url: str, home: Path, *flags: str, **env: str) -> tuple[Result, dic
     assert "Traceback" not in result.err, result
     assert result.out, result
     document = result.json
-    assert [check["name"] for check in document["checks"]] == NAMES
+    assert [check["name"] for check in document["checks"]] == [*NAMES, "scripts"]
+    assert document["checks"][-1] == {**document["checks"][-2], "name": "scripts"}
     for check in document["checks"]:
         assert bool(check.get("remedy")) == (check["verdict"] != "ok"), check
     return result, {check["name"]: check for check in document["checks"]} | {"verdict": document["verdict"]}

@@ -7,6 +7,7 @@ import sys
 from typing import TYPE_CHECKING
 
 import pytest
+import redis
 
 from koncli.root import root
 from koncli.tree import ALIASES, COMMANDS
@@ -78,7 +79,8 @@ def test_every_kind_with_a_module_is_a_command_and_no_other_is() -> None:
 
 def test_versions_are_told_without_a_server(cli: Cli) -> None:
     versions = cli.ok("version", "-o", "json", KONDUCTOR_REDIS_URL="redis://127.0.0.1:1").json
-    assert list(versions) == ["koncli", "python"]
+    assert list(versions) == ["koncli", "python", "redis-py"]
+    assert versions["redis-py"] == redis.__version__
     assert cli.ok("--version").out == f"koncli {versions['koncli']}\n"
 
 
