@@ -147,7 +147,7 @@ def test_flow_style_yaml_that_is_no_json_is_read() -> None:
         ("[1]", "f:1: [1] is not a manifest"),
         ("kind: List\nitems: {}\n", "f:1: items of a List {} is not a list"),
         ("kind: List\nitems:\n- a: 1\n- x\n", "f:4: 'x' is not a manifest"),
-        ("\n[" * 5_000, "f: nested too deeply"),
+        ("\n[" * 200_000, "f: nested too deeply"),
         ("a: " + "{" * 5_000, "f:1:1003: not YAML: exceeded maximum nesting depth"),
     ],
     ids=range(20),
