@@ -75,14 +75,18 @@ class Connection:
             self._pinged = boottime()
             self.send(PING)
             self.read()
-        self._socket.sendall(command)
+        self.send(command)
         if until < inf and (left := until - boottime()) < self._timeout - MIN_TIMEOUT:
             return self.read(left)
         return self.read()
 
     def send(self, command: bytes) -> None:
         """Send a packed command."""
-        self._socket.sendall(command)
+        try:
+            self._socket.sendall(command)
+        except BrokenPipeError:
+            self.read(MIN_TIMEOUT)  # raises the reason, if the server gave one before it closed: too many clients
+            raise
 
     def read(self, seconds: float | None = None) -> Any:  # noqa: ANN401 - any reply
         """Return the next reply.

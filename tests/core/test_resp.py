@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from konductor_core.drivers.connection import Connection
+from konductor_core.drivers.connection import PING, Connection
 from konductor_core.drivers.credentials import of_server
+from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.options import options_of
-from konductor_core.drivers.refusals import InvalidResponse, NoPermissionError
+from konductor_core.drivers.refusals import InvalidResponse, NoPermissionError, RedisError
 from konductor_core.drivers.resp import INCOMPLETE, Reader
 from konductor_core.settings.config import Settings
 from tests.certificates import Authority
@@ -85,6 +86,20 @@ def test_a_reply_that_comes_after_a_timeout_can_still_be_read(tmp_path: Path) ->
         with pytest.raises(ConnectionError, match="closed by server"):
             connection.read()
         connection.close()
+
+
+def test_a_full_server_is_recognised_also_if_it_has_closed_before_the_first_command(tmp_path):
+    path = str(tmp_path / "redis.sock")
+    settings = Settings.load({"redis_url": f"unix://{path}"})
+    with socket.create_server(path, family=socket.AF_UNIX) as listener:
+        connection = Connection(options_of(settings, settings.redis, of_server(settings, None)), path)
+        connection.open()
+        with listener.accept()[0] as server:
+            server.sendall(b"-ERR max number of clients reached\r\n")
+        with pytest.raises((OSError, RedisError)) as caught:
+            connection.exchange(PING)
+        connection.close()
+    assert is_full(caught.value)
 
 
 def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path) -> None:
