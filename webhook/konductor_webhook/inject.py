@@ -181,7 +181,7 @@ def _with_variables(
     def connected(container: Json, path: str) -> Json:
         if container["name"] in PROXIES:
             return container
-        plain = () if is_ours(container) else plain_identity(container, path)
+        plain = () if path == "spec.initContainers." and is_ours(container) else plain_identity(container, path)
         known = with_missing(container, [*variables, *plain], path)
         if not uses_redis(container, wanted, added, path, is_strict=defaults.connect == "detected"):
             return known

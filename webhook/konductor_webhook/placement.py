@@ -69,12 +69,10 @@ def place(spec: Json, before: Sequence[Json], after: Sequence[Json], first: Sequ
 
 def is_ours(container: Json) -> bool:
     """Return whether Konductor added the container. Another webhook may have put a wrapper before its program."""
-    if not str(container["name"]).startswith(PREFIX):
-        return False
     path = "spec.initContainers."
     program = [*words(container, "command", path), *words(container, "args", path)]
     mounts = [mount.get("name") for mount in items(container, "volumeMounts", path)]
-    return PROGRAM in program and VOLUME_NAME in mounts
+    return str(container["name"]).startswith(PREFIX) and PROGRAM in program and VOLUME_NAME in mounts
 
 
 def _refuse_name(container: Json, ours: Mapping[str, Json]) -> None:
