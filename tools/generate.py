@@ -28,16 +28,22 @@ OWNED: Final = (
 )
 
 
+def code() -> dict[str, str]:
+    """Return path (from the repository's root) -> text of the generated code."""
+    from tools.lua_library import library_module
+    from tools.unasync import sync_modules
+
+    return {"konductor_core/storage/library.py": library_module(), **sync_modules()}
+
+
 def rendered() -> dict[str, str]:
-    """Return path (from the repository's root) -> text of every generated file."""
+    """Return the same for every generated file. This runs the generated code, which must be up to date."""
     from koncli.root import root
     from tools.annotation_reference import annotation_reference
     from tools.cli_reference import reference
     from tools.deploy import manifests
-    from tools.lua_library import library_module
     from tools.stamps import stamped
     from tools.surface import cluster, entries, library, outputs, programs
-    from tools.unasync import sync_modules
 
     surface = entries.listed().union(*(each.entries() for each in (cluster, library, outputs, programs)))
     return {
@@ -45,9 +51,8 @@ def rendered() -> dict[str, str]:
         entries.FILE: entries.as_text(surface),
         "docs/cli.md": reference(root, "koncli"),
         "docs/annotations.md": annotation_reference(),
-        "konductor_core/storage/library.py": library_module(),
         **manifests(),
-        **sync_modules(),
+        **code(),
     }
 
 
@@ -56,6 +61,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--check", action="store_true", help="write nothing; fail if a file differs")
     check = parser.parse_args().check
+    texts = code()
+    if check and (stale := [name for name, text in texts.items() if _read(name) != text]):
+        return _out_of_date(stale)
+    _write(texts)
     from tools.deploy import links
 
     texts, targets = rendered(), links()
@@ -63,12 +72,8 @@ def main() -> int:
     stale = [name for name, text in texts.items() if _read(name) != text]
     left_over = [name for name in _owned() if name not in texts and name not in targets]
     if check and (wrong := stale + unlinked + left_over):
-        print(f"out of date: {', '.join(wrong)}; run make generate and commit the result", file=sys.stderr)
-        return 1
-    for name in stale:
-        (ROOT / name).parent.mkdir(parents=True, exist_ok=True)
-        (ROOT / name).write_text(texts[name], encoding="utf-8")
-        print(f"wrote {name}")
+        return _out_of_date(wrong)
+    _write(texts)
     for name in unlinked:
         (ROOT / name).parent.mkdir(exist_ok=True)
         (ROOT / name).unlink(missing_ok=True)
@@ -78,6 +83,19 @@ def main() -> int:
         (ROOT / name).unlink()
         print(f"removed {name}")
     return 0
+
+
+def _out_of_date(names: list[str]) -> int:
+    print(f"out of date: {', '.join(names)}; run make generate and commit the result", file=sys.stderr)
+    return 1
+
+
+def _write(texts: dict[str, str]) -> None:
+    for name, text in texts.items():
+        if _read(name) != text:
+            (ROOT / name).parent.mkdir(parents=True, exist_ok=True)
+            (ROOT / name).write_text(text, encoding="utf-8")
+            print(f"wrote {name}")
 
 
 def _read(name: str) -> str | None:
