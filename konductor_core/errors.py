@@ -12,6 +12,7 @@ KonductorError                 1  error
 │   ├── Owned                  4  owned             the object belongs to a custom resource
 │   └── AlreadyWaiting         4  already-waiting   the holder already waits in this queue
 ├── Unavailable                5  unavailable       Redis cannot be reached, or cannot answer now
+│   └── NotShared              5  not-shared        the object's namespace is not shared with the caller's
 ├── Failed                     6  failed
 │   ├── BarrierFailed          6  barrier-failed
 │   ├── WaitGroupFailed        6  waitgroup-failed
@@ -49,6 +50,7 @@ __all__ = [
     "LeaseLost",
     "NotFound",
     "NotHolder",
+    "NotShared",
     "Owned",
     "Replaced",
     "Unavailable",
@@ -184,6 +186,12 @@ class Unavailable(KonductorError):  # noqa: N818
         self.passing = passing
         self.forgotten = forgotten
         self.answered = answered
+
+
+class NotShared(Unavailable):
+    """The namespace of the object is not shared with that of the caller."""
+
+    code = "not-shared"
 
 
 class Failed(KonductorError):  # noqa: N818

@@ -16,9 +16,12 @@
 --@include dirty_clean
 
 -- Semaphore, Lease, Mutex, RWMutex and Once grant permits.
+--@include lib/guests
+--@include lib/shares
 --@include lib/permits
 --@include lib/leases
 --@include lib/requests
+--@include lib/contenders
 --@include lib/claims
 --@include lib/places
 --@include lib/turns

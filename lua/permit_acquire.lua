@@ -4,23 +4,27 @@
 -- ARGV: request holder mode priority ttl pod uid node permits (object permits)*
 -- REPLY: code next_change_ms object position waiting in_use permits (token expires_in_ms)*, or for a waiter now_ms
 -- REPLY: after now_ms, a try that a window refuses has retry_after_ms
+-- REPLY: with a cap, that is -1 for other replies; the permits that the holder's namespace uses and the cap follow
 -- REPLY: expires_in_ms is -1 for a lease without an end, and -2 for a start, which ends by itself
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
 
 --@import claims: stand_guard
+--@import contenders: has_contender
 --@import enqueue: challenge, join_queues, keep_request, use_reservation
 --@import finish: finish, look_again, note_look
+--@import guests: is_uninvited
 --@import holding: first_item, is_of_predecessor, keep_all, lease_of
 --@import journal: announce, record
 --@import key_lists: key_lists
 --@import keys: MAKES, keys
 --@import leases: add_lease, describe_lease, grant, is_cancelled, moment_for
---@import names: is_parked
+--@import names: is_parked, namespace_of
 --@import permit_lifecycle: lifecycle
---@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, object_named, object_of_key
---@import permits: return_lease
+--@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named
+--@import permits: object_of_key, return_lease
 --@import places: stands_in
 --@import requests: forget_waiter, leave_queue, read_request
+--@import shares: shares
 --@import turns: serve
 
 -- Returns the request as its arguments describe it, with the objects opened.
@@ -54,8 +58,8 @@ end
 -- The common case: one object, no waiters, it fits, the holder is new. Returns the reply, or nil.
 local function grant_at_once(asked)
   local permits, object = asked.items[1].permits, asked.items[1].object
-  if not object.epoch or object.waiters > 0 or permits > object.permits - in_use(object)
-    or object.done or would_never_end(asked, object) or is_parked(asked.id) or is_cancelled(asked.id) then
+  if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
+    or is_parked(asked.id) or is_cancelled(asked.id) or is_uninvited(asked.holder) then
     return nil
   end
   local moment = moment_for(asked, object)
@@ -85,7 +89,7 @@ local function awaited_by(asked)
   for _, item in ipairs(asked.items) do
     local object = item.object
     if stands_in(object, asked) then
-      if not fits(object, item.permits) or head_of(object) ~= entry_of(object, asked) then
+      if not fits(object, asked.holder, item.permits) or head_of(object) ~= entry_of(object, asked) then
         return object
       end
       found = object
@@ -189,6 +193,8 @@ local function decide(asked)
   local code, decisive, next_change = continue(asked)
   if code then
     return code, decisive, next_change
+  elseif is_uninvited(asked.holder) then
+    return UNINVITED
   end
   local absent = first_item(asked, function(item) return not item.object.epoch end)
   if absent then
@@ -197,14 +203,12 @@ local function decide(asked)
       return ABSENT, absent
     end
   end
-  local small = first_item(asked, function(item)
-    return item.object.permits > 0 and item.permits > item.object.permits
-  end)
+  local small = first_item(asked, function(item) return is_too_large(item.object, item.permits) end)
   if small then
     return IMPOSSIBLE, small
   end
-  local busy = absent or first_item(asked, function(item) return not fits(item.object, item.permits) end)
-    or first_item(asked, function(item) return head_of(item.object) end)
+  local busy = absent or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
+    or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
   if not busy and not is_parked(asked.id) then
     return grant_now(asked)
   elseif asked.mode == 'try' then
@@ -214,9 +218,11 @@ local function decide(asked)
   return wait_in_line(asked)
 end
 
--- Returns when enough starts have left an object's window for `permits` more, and one for each waiter.
+-- Returns when enough starts have left an object's window for `permits` more, and one for each waiter. With a cap,
+-- waiters may be passed.
 local function room_at(object, permits)
-  local lacking = in_use(object) + math.min(permits + call('ZCARD', object.queue), object.permits) - object.permits
+  local waiters = object.cap and 0 or call('ZCARD', object.queue)
+  local lacking = in_use(object) + math.min(permits + waiters, object.permits) - object.permits
   local rank = lacking - 1
   if object.extra > 0 then
     rank = math.max(0, rank - object.extra) -- the earliest that it can be, if the first starts tell no more
@@ -232,12 +238,26 @@ local function room_at(object, permits)
   return last and score_of(last) or NOW
 end
 
+-- Returns when enough starts of a namespace have left an object's window for `permits` more within its cap.
+local function share_at(object, namespace, permits)
+  local lacking, moment = shares.of(object, namespace) + permits - object.cap, NOW
+  local rows = lacking > 0 and members(object.leases, 0, LONGEST_ARGS, 'WITHSCORES') or {}
+  for i = 1, #rows, 2 do
+    if lacking > 0 and namespace_of(rows[i]) == namespace then
+      lacking, moment = lacking - tonumber(call('HGET', object.weights, rows[i]) or 1), score_of(rows[i + 1])
+    end
+  end
+  return moment
+end
+
 -- Returns the time until the windows of a refused request have room for it, or nil if none lacks room.
 local function retry_after(asked)
   local moment = NOW
   for _, item in ipairs(asked.items) do
-    if item.object.window and item.object.permits > 0 then
-      moment = math.max(moment, room_at(item.object, item.permits))
+    local object = item.object
+    if object.window and object.permits > 0 then
+      local shared = object.cap and share_at(object, namespace_of(asked.holder), item.permits) or NOW
+      moment = math.max(moment, shared, room_at(object, item.permits))
     end
   end
   return moment > NOW and until_moment(moment) or nil
@@ -275,8 +295,12 @@ operation('permit_acquire', GROWS, function()
   if code == QUEUED and not object.epoch then
     code = ABSENT
   end
-  return {
+  reply = {
     code, next_change, object.id, rank + 1, call('ZCARD', object.queue), in_use(object), object.permits, text(NOW),
     code == REFUSED and retry_after(asked) or nil,
   }
+  if object.cap then
+    reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
+  end
+  return reply
 end)

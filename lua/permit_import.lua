@@ -1,11 +1,12 @@
 -- Restores an object that Redis has lost, from its last status: its epoch, each lease for one more ttl, and a
 -- completion. Each lease is: holder token permits since ttl pod uid node. Nothing is granted during `pause`.
 -- KEY: object
--- ARGV: owner labels permits ttl policy bypass keyttl window within epoch created done by result pause leases*
+-- ARGV: owner labels permits ttl policy bypass keyttl window cap within epoch created done by result pause leases*
 -- REPLY: code next_change_ms epoch owner restored
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
 
 --@import finish: finish, next_moment
+--@import guests: pod_fields
 --@import journal: record, set, wake
 --@import keys: keys
 --@import leases: add_lease, moment_after, set_permits
@@ -24,12 +25,12 @@ local function read_arguments()
     spec = {
       owner = ARGV[1], labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)),
       policy = ARGV[5], bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7),
-      window = lifecycle.window_argument(8),
+      window = lifecycle.optional(8, 'window'), cap = lifecycle.optional(9, 'cap'),
     },
-    epoch = text(whole(10, 'epoch', 0)), created = text(whole(11, 'created', 0)), done = whole(12, 'done', 0),
-    executor = ARGV[13], result = ARGV[14], pause = whole(15, 'pause', 0), leases = {},
+    epoch = text(whole(11, 'epoch', 0)), created = text(whole(12, 'created', 0)), done = whole(13, 'done', 0),
+    executor = ARGV[14], result = ARGV[15], pause = whole(16, 'pause', 0), leases = {},
   }
-  for i = 16, #ARGV, ROW do
+  for i = 17, #ARGV, ROW do
     lost.leases[#lost.leases + 1] = {
       holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
       since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
@@ -60,9 +61,10 @@ local function bring_back(object, lease)
   if lease.permits ~= 1 then
     set_permits(object, lease.holder, lease.permits, 1)
   end
+  local pod, uid = pod_fields(lease.holder)
   call('UNLINK', twin)
   call('HSET', twin, 'token', text(lease.token), 'permits', text(lease.permits), 'since', text(lease.since), 'ttl',
-    text(lease.ttl), 'request', '', 'pod', lease.pod, 'uid', lease.uid, 'node', lease.node)
+    text(lease.ttl), 'request', '', pod, lease.pod, uid, lease.uid, 'node', lease.node)
   if moment ~= math.huge then
     call('PEXPIREAT', twin, text(moment))
   end
@@ -82,7 +84,7 @@ local function revive(object, lost)
   lifecycle.begin_epoch(object)
   lifecycle.end_ttls(object)
   object.epoch = lost.epoch
-  keys.list_restored(object, lost.spec, ARGV[9])
+  keys.list_restored(object, lost.spec, ARGV[10])
   lifecycle.write_spec(object, lost.spec)
   call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
   local pause = math.max(lost.pause, object.keyed and object.window or 0)

@@ -4,6 +4,7 @@
 -- REPLY: code next_change_ms now_ms in_use holders_total waiters_total fields_count (field value)*
 -- REPLY: holders_count (holder expires_ms token permits since ttl pod uid node claim)*
 -- REPLY: waiters_count (holder request permits priority since pod)*
+-- REPLY: namespaces_count (namespace in_use waiting)*
 -- REPLY: listening listeners_count (request who)*
 -- GUARANTEE: consistent within itself; lists are bounded, totals are not.
 
@@ -14,6 +15,9 @@
 --@import permit_lifecycle: object_for
 --@import permits: in_use
 --@import requests: request_of
+--@import shares: shares
+
+local NAMESPACES = 100
 
 local function append(reply, values)
   for _, value in ipairs(values) do
@@ -27,7 +31,8 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim'))
+      'node', 'claim', 'guestpod', 'guestuid'))
+    t[5], t[6] = t[9] or t[5], t[10] or t[6]
     append(reply, {rows[i], rows[i + 1]})
     for field = 1, 8 do
       reply[#reply + 1] = t[field] or ''
@@ -50,6 +55,30 @@ local function waiters_of(object, limit)
   return list
 end
 
+-- Appends the use of each namespace, the largest first, if the object has a cap or has had guests. Of an RWMutex, a
+-- writer counts as one.
+local function append_namespaces(reply, object)
+  local used, waiting, names = {}, {}, {}
+  if object.cap or call('HGET', object.meta, 'shared') then
+    local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
+    used = object.shares or shares.count(object.leases, is_weighted and object.weights)
+    waiting = shares.count(object.queue)
+  end
+  for name in pairs(used) do
+    names[#names + 1] = name
+  end
+  for name in pairs(waiting) do
+    names[#names + 1] = not used[name] and name or nil
+  end
+  table.sort(names, function(one, other)
+    return (used[one] or 0) > (used[other] or 0) or used[one] == used[other] and one < other
+  end)
+  reply[#reply + 1] = math.min(#names, NAMESPACES)
+  for i = 1, math.min(#names, NAMESPACES) do
+    append(reply, {names[i], used[names[i]] or 0, waiting[names[i]] or 0})
+  end
+end
+
 operation('permit_read', FREES, function()
   local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -68,6 +97,7 @@ operation('permit_read', FREES, function()
   append_holders(reply, object, object.window and 0 or holders_limit)
   reply[#reply + 1] = #waiters / 6
   append(reply, waiters)
+  append_namespaces(reply, object)
   -- Some waiters of a once only wait until it is done, and stand in no queue.
   local is_once = string.sub(object.id, 1, 5) == 'once/'
   reply[#reply + 1] = is_once and listening(object.meta) or 0

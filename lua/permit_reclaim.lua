@@ -5,6 +5,7 @@
 -- GUARANTEE: ends only the lease that was looked at; one of another pod, or a later grant, stays.
 
 --@import finish: finish, next_moment
+--@import guests: read_pod
 --@import journal: record
 --@import names: lease_key
 --@import permits: object_of_key, return_lease
@@ -13,9 +14,10 @@
 operation('permit_reclaim', FREES, function()
   local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
   local object = object_of_key()
-  local t = call('HMGET', lease_key(object, holder), 'token', 'uid')
+  local current = call('HGET', lease_key(object, holder), 'token')
+  local _, owner = read_pod(lease_key(object, holder))
   local code = NOT_HELD
-  if not object.window and t[1] == token and (t[2] or '') == uid and return_lease(object, holder) then
+  if not object.window and current == token and (owner or '') == uid and return_lease(object, holder) then
     record(object, 'reclaimed', holder, token, '', uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended')
     if not call('ZSCORE', object.queue, holder) then
       forget_waiter(object, holder)

@@ -47,6 +47,7 @@ semaphore = kind_group(Kind.SEMAPHORE, "Semaphores share a number of permits amo
     metavar="DURATION",
     help="Limit how many requests start in any such time, and not how many run.",
 )
+@click.option("--max-per-namespace", type=COUNT, help="The most permits that one namespace uses.")
 @keying_options
 @label_option
 @click.pass_obj

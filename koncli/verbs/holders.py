@@ -63,7 +63,7 @@ def acting(app: App, ref: ObjectRef, holder: str | None) -> Iterator[str]:
     itself by koncli, as `sh -c 'koncli …; koncli …'` does for its last command, is the calling process, too.
     """
     if holder is not None or not app.settings.holder_is_shared:
-        yield holder or app.holder
+        yield app.permits(ref).holder_name(holder or app.holder)
         return
     held = _holders(app, ref)
     holders = [each.holder for each in held]

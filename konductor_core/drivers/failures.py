@@ -15,9 +15,10 @@ from redis.exceptions import AuthenticationError, InvalidResponse, MovedError, N
 from redis.sentinel import MasterNotFoundError
 
 from konductor_core.drivers.credentials import PROVIDER_FAILED
-from konductor_core.errors import Denied, InvalidInput, KeyNeeded, KonductorError, Unavailable, Unreadable
+from konductor_core.errors import Denied, InvalidInput, KeyNeeded, KonductorError, NotShared, Unavailable, Unreadable
 from konductor_core.storage.library import NAME
 from konductor_core.values.clock import boottime
+from konductor_core.values.guests import SHARED_WITH, USER_PREFIX
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -200,6 +201,7 @@ _NO_FUNCTIONS: Final = (
     "for a Sentinel, use redis+sentinel://host:port/service"
 )
 _DENIED_COMMAND: Final = re.compile(r"no permissions to run the '([^']+)' command")
+_DENIED_KEY: Final = re.compile(r"permissions to access .*(key|channel)")
 
 _TLS_ALERT: Final = r"\x15"
 """The beginning of a TLS record, as an `InvalidResponse` quotes it."""
@@ -237,6 +239,12 @@ def translate(error: Exception, url: RedisUrl, *, managed: bool = False) -> Kond
     text = str(error)
     if refusal := _refusal(text):
         return refusal
+    guest = (url.username or "").removeprefix(USER_PREFIX)
+    if isinstance(error, NoPermissionError) and guest != (url.username or "") and _DENIED_KEY.search(text):
+        return NotShared(
+            f"{_named(error, url)} does not allow this user to do that: it is that of namespace {guest}",
+            hint=f"to use another namespace, have an administrator add {guest} to its annotation {SHARED_WITH}",
+        )
     kind = _known(error, text, url)
     if isinstance(error, UnacknowledgedError):
         hint = "check the replicas, or lower KONDUCTOR_MIN_REPLICAS; a repeated call counts once"

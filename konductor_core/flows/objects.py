@@ -90,8 +90,8 @@ def arguments(spec: Spec) -> tuple[str | int, ...]:
     on_failure = "Fail" if getattr(spec, "on_failure", "") == "Fail" else ""
     match spec:
         case models.SemaphoreSpec() | models.LockSpec():
-            window_ms = spec.window_ms if isinstance(spec, models.SemaphoreSpec) else None
-            return (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms or 0)
+            window_ms, cap = (getattr(spec, name, None) or 0 for name in ("window_ms", "max_per_namespace"))
+            return (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms, cap)
         case models.BarrierSpec():
             return (spec.expected, spec.quorum or 0, spec.timeout_ms or 0, int(spec.cyclic), key_ttl_ms, on_failure)
         case models.GateSpec():

@@ -45,6 +45,7 @@ from konductor_core.storage import keys
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
+from konductor_core.values.guests import guest_of, not_shared
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner, new_request_id
 
@@ -241,6 +242,9 @@ class Reply(NamedTuple):
     """The server's time of a reply to a waiter."""
     retry_after_ms: int = -1
     """Of a refused try: the time until enough starts have left the windows of its objects; -1 without a window."""
+    share: int = 0
+    cap: int = 0
+    """The permits that the holder's namespace uses, and the object's `maxPerNamespace`; 0 if it has none."""
     sent: float = 0.0
     """The moment of the boot clock just before the request was sent."""
 
@@ -257,7 +261,8 @@ class Reply(NamedTuple):
         if kind == Kind.ONCE.key:
             return "it is running" if self.in_use else "it is not running"
         if kind == Kind.SEMAPHORE.key:
-            return f"{self.in_use}/{self.permits} permits in use"
+            share = f", {self.share}/{self.cap} by this namespace" if self.cap else ""
+            return f"{self.in_use}/{self.permits} permits in use{share}"
         if kind == Kind.RWMUTEX.key and self.in_use:
             return "1 writing" if self.in_use == self.permits else f"{self.in_use} reading"
         return "it is held" if self.in_use else "it is free"
@@ -311,7 +316,7 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[Hold] | Re
                     f"{hold.keys.id} has a ttl of {hold.ttl_ms}ms, which passes before a waiter knows of its grant",
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
-    return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 9])._replace(sent=answer.sent)
+    return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 11])._replace(sent=answer.sent)
 
 
 def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
@@ -436,14 +441,13 @@ def _moment(now: float, ms: int) -> float:
 
 def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
     """Return the error for a reply that is neither a grant nor a place in the queue."""
-    name, held = reply.object, f"{reply.usage}, {reply.waiting} waiting"
+    name = reply.object
     if reply.code == Code.ABSENT:
         return absent(request.named(name))
     if reply.code == Code.DONE:
         return AlreadyDone(f"{name} is done already", hint=f"koncli {name.replace('/', ' status ', 1)} says by whom")
     if reply.code == Code.IMPOSSIBLE:
-        permits = f"{reply.permits} permit{'s' if reply.permits > 1 else ''}"
-        return Impossible(f"{name} has {permits}: {_most(request, name)} can never be granted")
+        return _impossible(request, reply)
     if reply.code == Code.DUPLICATE:
         return AlreadyWaiting(
             f"holder {request.holder} is already waiting for {name} in another process",
@@ -456,6 +460,15 @@ def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
             f"{name} has leases with ttl 0, and no pod is known whose end releases them",
             hint="give a ttl, or insist with --force (force=True)",
         )
+    return _denial(request, reply)
+
+
+def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
+    """Return the error for a valid request that gets no permits now."""
+    name, held = reply.object, f"{reply.usage}, {reply.waiting} waiting"
+    if reply.code == Code.UNINVITED:
+        host = request.objects[0].namespace
+        return not_shared(host, guest_of(request.holder, host))
     if reply.code == Code.CANCELLED:
         return Denied(f"the request for {name} was cancelled")
     if reply.permits == 0:
@@ -478,8 +491,11 @@ def _fixed(request: AcquireRequest, name: str) -> Denied:
     return Denied(f"holder {request.holder} already holds {name} in another way", hint="release it first")
 
 
-def _most(request: AcquireRequest, name: str) -> int:
-    return max(n for o, n in zip(request.objects, request.permits, strict=True) if o.id == name)
+def _impossible(request: AcquireRequest, reply: Reply) -> Impossible:
+    """Return the error for a request that exceeds the permits of an object, or those of each namespace."""
+    asked = max(n for o, n in zip(request.objects, request.permits, strict=True) if o.id == reply.object)
+    most, each = (reply.cap, " for each namespace") if 0 < reply.cap < reply.permits else (reply.permits, "")
+    return Impossible(f"{reply.object} has {most} permit{'s' if most > 1 else ''}{each}: {asked} can never be granted")
 
 
 def _renewal(keys: ObjectKeys, holder: str, token: int | None, ttl_ms: int | None, seconds: float = math.inf) -> Call:

@@ -133,7 +133,6 @@ def read_awaited(namespace: str) -> Flow[Awaited]:
         with suppress(InvalidInput):
             listeners[ObjectRef.parse(object_id, namespace)] = found
     waiters = {
-        ref: tuple(waiter_of(place, row, is_rw=ref.kind == Kind.RWMUTEX) for place, row in enumerate(rows, 1))
-        for ref, rows in queues.items()
+        ref: tuple(waiter_of(ref, place, row) for place, row in enumerate(rows, 1)) for ref, rows in queues.items()
     }
     return Awaited(now_ms, waiters, {ref: found for ref, found in listeners.items() if found}, parse(reader.take(1)[0]))

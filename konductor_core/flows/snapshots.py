@@ -24,6 +24,7 @@ from konductor_core.models import (
     Holder,
     Listener,
     Member,
+    NamespaceUse,
     SemaphoreSpec,
     Waiter,
     WaitGroupSpec,
@@ -34,6 +35,7 @@ from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED, mode_of
+from konductor_core.values.guests import guest_of
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import unescaped
 from konductor_core.values.process import split_place
@@ -42,6 +44,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from konductor_core.models import LockSpec, OnFailure, PermitStatus, Spec, Status
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = [
     "HOLDERS_SHOWN",
@@ -152,13 +155,13 @@ def read_permits(keys: ObjectKeys, holders: int = HOLDERS_SHOWN, waiters: int = 
 
 def _permits(keys: ObjectKeys, reply: list[Any]) -> PermitStatus:
     reader, head, shared, meta = _head(reply, keys, 6)
-    is_rw = keys.kind is Kind.RWMUTEX
     return cast("type[PermitStatus]", STATUSES[keys.kind])(
         spec=_permit_spec(keys.kind, meta),
         holders_total=int(head[4]),
         waiting=int(head[5]),
-        holders=tuple(_holder(row, is_rw=is_rw) for row in reader.rows(10)),
-        waiters=tuple(waiter_of(position, row, is_rw=is_rw) for position, row in enumerate(reader.rows(6), 1)),
+        holders=tuple(_holder(keys, row) for row in reader.rows(10)),
+        waiters=tuple(waiter_of(keys, position, row) for position, row in enumerate(reader.rows(6), 1)),
+        namespaces=tuple(NamespaceUse(namespace=row[0], in_use=row[1], waiting=row[2]) for row in reader.rows(3)),
         counters=_counters_of(meta, _PERMIT_COUNTERS),
         **_only(keys.kind, head, meta, reader),
         **shared,
@@ -186,6 +189,7 @@ def _permit_spec(kind: Kind, meta: dict[str, str]) -> Spec:
         policy=cast("Any", meta["policy"]),
         max_bypass_ms=int(meta["bypass"]),
         window_ms=int(meta["window"]) if "window" in meta else None,
+        max_per_namespace=int(meta["cap"]) if "cap" in meta else None,
         **_keying(meta),
     )
 
@@ -213,19 +217,20 @@ def _of_once(meta: dict[str, str]) -> dict[str, Any]:
     }
 
 
-def _holder(row: list[Any], *, is_rw: bool) -> Holder:
+def _holder(keys: ObjectKeys, row: list[Any]) -> Holder:
     holder, expires, token, permits, since, ttl, place, uid, node, claim = row
     pod, within = split_place(place)
     amount = int(permits or 1)
     return Holder(
         holder=holder,
-        mode=mode_of(amount) if is_rw else "",
+        mode=mode_of(amount) if keys.kind is Kind.RWMUTEX else "",
         permits=amount,
         token=int(token or 0),
         since_ms=int(since or 0),
         expires_ms=None if expires == "inf" else int(float(expires)),
         ttl_ms=int(ttl) if ttl else None,
         pod=pod,
+        namespace=guest_of(holder, keys.namespace),
         uid=uid,
         node=node,
         within=within,
@@ -233,19 +238,20 @@ def _holder(row: list[Any], *, is_rw: bool) -> Holder:
     )
 
 
-def waiter_of(position: int, row: list[Any], *, is_rw: bool) -> Waiter:
+def waiter_of(of: ObjectKeys | ObjectRef, position: int, row: list[Any]) -> Waiter:
     """Return the waiter that a row of a reply describes."""
     holder, request, permits, priority, since, place = row
     pod, within = split_place(place)
     return Waiter(
         holder=holder,
-        mode=mode_of(int(permits)) if is_rw else "",
+        mode=mode_of(int(permits)) if of.kind == Kind.RWMUTEX else "",
         permits=int(permits),
         priority=int(priority),
         position=position,
         since_ms=int(since),
         request=request,
         pod=pod,
+        namespace=guest_of(holder, of.namespace),
         within=within,
     )
 

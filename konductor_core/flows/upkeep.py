@@ -263,7 +263,8 @@ def reclaim(keys: ObjectKeys, holder: str, token: int, uid: str) -> Flow[bool]:
 
 def waiter_uid(namespace: str, request: str) -> Flow[str]:
     """Return the UID of the pod that waits with a request, or nothing if there is none or the wait has ended."""
-    return str((yield Command(("HGET", layout.request(namespace, request), "uid"))) or "")
+    of_guest, uid = yield Command(("HMGET", layout.request(namespace, request), "guestuid", "uid"))
+    return str(of_guest or uid or "")
 
 
 def abandon(keys: ObjectKeys, holder: str, request: str) -> Flow[None]:

@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from konductor_core import flows
 from konductor_core.errors import Denied, InvalidInput, quoted
+from konductor_core.settings.redis_url import parse_redis_url
 from konductor_core.values import process
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
+from konductor_core.values.guests import USER_PREFIX, holder_in
 from konductor_core.values.names import check_count, check_holder, check_priority
 from konductor_core.values.participants import COPY, Participant
 
@@ -27,35 +29,38 @@ class Caller(NamedTuple):
     """The pod of this process and its default holder.
 
     `holder` is the holder given to the client, or None. `base` is the default without a suffix. All processes of a host
-    have the same `base` if it is `shared`.
+    have the same `base` if it is `shared`. `home` is the namespace of the pod, where known.
     """
 
     base: str
     holder: str | None
     owner: Owner
     shared: bool
+    home: str = ""
 
     @classmethod
     def of(cls, settings: Settings, holder: str | None) -> Caller:
         """Return the caller that these settings and this process's environment describe."""
         given = None if holder is None else check_holder(holder)
-        return cls(settings.holder, given, process.owner(os.environ), settings.holder_is_shared)
+        home = process.pod_namespace(
+            os.environ, settings.redis_username or parse_redis_url(settings.redis_url).username
+        )
+        return cls(settings.holder, given, process.owner(os.environ), settings.holder_is_shared, home)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _unpickle, tuple(self)
 
-    def holder_here(self, holder: str | None = None) -> str:
+    def holder_in(self, namespace: str, holder: str | None = None) -> str:
         """Return the holder of leases that another call acquired: as given, else the pod, or outside pods this process.
 
         That is also the default holder of a koncli that this process calls.
         """
-        if holder is not None:
-            return check_holder(holder)
-        if self.shared and not self.holder:
+        name = (self.holder or self.base) if holder is None else check_holder(holder)
+        if holder is None and self.shared and not self.holder:
             from konductor_core.settings import callers
 
-            return f"{self.base}/{callers.this()}"
-        return self.holder or self.base
+            name = f"{self.base}/{callers.this()}"
+        return holder_in(namespace, self.home, name)
 
     def arrival(self, arrival: str | None) -> str:
         """Return the arrival ID: as given, else the pod's, or outside pods that of this thread or task."""
@@ -120,7 +125,7 @@ class Caller(NamedTuple):
         return flows.permits.AcquireRequest(
             objects,
             permits,
-            holder or f"{self.base}/{request[:10]}",
+            holder_in(objects[0].namespace, self.home, holder or f"{self.base}/{request[:10]}"),
             request=request,
             began=boottime(),
             ttl_ms=None if ttl is None else self.ttl_ms(ttl, force=force),
@@ -176,4 +181,5 @@ def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     caller, here = Caller(*values), process.owner(os.environ)
     if caller.owner == here:
         return caller
-    return caller._replace(owner=here, base=process.base_holder(os.environ), shared=process.is_shared(os.environ))
+    base, home = process.base_holder(os.environ), process.pod_namespace(os.environ, USER_PREFIX + caller.home)
+    return caller._replace(owner=here, base=base, shared=process.is_shared(os.environ), home=home)

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from konductor_core.models.mutex import MutexPhase, MutexSpec, MutexStatus
     from konductor_core.models.objects import Event, Listener, Status
     from konductor_core.models.once import OncePhase, OnceSpec, OnceStatus
-    from konductor_core.models.permits import Holder, LockSpec, PermitStatus, Policy, Waiter
+    from konductor_core.models.permits import Holder, LockSpec, NamespaceUse, PermitStatus, Policy, Waiter
     from konductor_core.models.registry import SPECS, STATUSES
     from konductor_core.models.rwmutex import RWMutexPhase, RWMutexSpec, RWMutexStatus
     from konductor_core.models.semaphore import SemaphorePhase, SemaphoreSpec, SemaphoreStatus
@@ -52,6 +52,7 @@ __all__ = [
     "MutexPhase",
     "MutexSpec",
     "MutexStatus",
+    "NamespaceUse",
     "OnFailure",
     "OncePhase",
     "OnceSpec",
@@ -99,6 +100,7 @@ _WHERE: Final = {
     "MutexPhase": "mutex",
     "MutexSpec": "mutex",
     "MutexStatus": "mutex",
+    "NamespaceUse": "permits",
     "OnFailure": "failures",
     "OncePhase": "once",
     "OnceSpec": "once",

@@ -13,7 +13,7 @@ from konductor_core.values.names import PRIORITY_MAX
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["Holder", "LockSpec", "PermitStatus", "Policy", "Waiter"]
+__all__ = ["Holder", "LockSpec", "NamespaceUse", "PermitStatus", "Policy", "Waiter"]
 
 Policy = Literal["Strict", "Backfill"]
 
@@ -48,6 +48,7 @@ class Holder(Model):
     )
     ttl_ms: int | None = field(default=None, metadata=duration("The TTL of a renewal; 0s if it needs none."))
     pod: str = field(default="", metadata=text("The pod, where known.", sparse=True))
+    namespace: str = field(default="", metadata=text("The namespace of the pod, if it is another.", sparse=True))
     uid: str = field(default="", metadata=text("The uid of the pod.", sparse=True))
     node: str = field(default="", metadata=text("The node of the pod.", sparse=True))
     within: str = field(
@@ -73,9 +74,19 @@ class Waiter(Model):
     since_ms: int = field(metadata=moment("The start time."))
     request: str = field(metadata=text("The ID of the request."))
     pod: str = field(default="", metadata=text("The pod, where known.", sparse=True))
+    namespace: str = field(default="", metadata=text("The namespace of the pod, if it is another.", sparse=True))
     within: str = field(
         default="", metadata=text("The holder of the koncli exec around it, outside pods.", sparse=True)
     )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NamespaceUse(Model):
+    """The part that one namespace has in an object."""
+
+    namespace: str = field(metadata=text("The namespace."))
+    in_use: int = field(metadata=count("Its permits of a semaphore, or its holders of a lock."))
+    waiting: int = field(metadata=count("The number of its queued requests."))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,6 +98,12 @@ class PermitStatus(Status):
     holders_total: int = field(metadata=count("The number of leases, listed or not."))
     holders: tuple[Holder, ...] = field(default=(), metadata=items("The holders.", Holder))
     waiters: tuple[Waiter, ...] = field(default=(), metadata=items("The waiters.", Waiter))
+    namespaces: tuple[NamespaceUse, ...] = field(
+        default=(),
+        metadata=items(
+            "Use and waits by namespace, if it is shared or has maxPerNamespace.", NamespaceUse, sparse=True
+        ),
+    )
     counters: Mapping[str, int] = field(
         default_factory=dict, metadata=mapping("Counters since the object was created or reset.")
     )

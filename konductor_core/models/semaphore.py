@@ -48,6 +48,13 @@ class SemaphoreSpec(Spec):
             minimum_ms=100,
         ),
     )
+    max_per_namespace: int | None = field(
+        default=None,
+        metadata=count(
+            "The most permits that one namespace uses. Its further requests wait, and those of others pass them.",
+            minimum=1,
+        ),
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

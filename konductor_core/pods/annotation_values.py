@@ -14,8 +14,9 @@ from konductor_core.errors import InvalidInput, quoted
 from konductor_core.pods.annotations import PREFIX, Annotation
 from konductor_core.values.amounts import MODE_PERMITS, amount_of
 from konductor_core.values.durations import to_ms, to_text
+from konductor_core.values.guests import ONE_NAMESPACE
 from konductor_core.values.identity import Kind
-from konductor_core.values.names import COUNT_MAX, check_count, check_holder, check_key, split_key
+from konductor_core.values.names import COUNT_MAX, check_count, check_holder, check_key, check_namespace, split_key
 from konductor_core.values.quantities import Amount
 from konductor_core.values.references import spelled, split_amount, split_timeout
 
@@ -116,6 +117,16 @@ class Values(Mapping[str, str]):
                 else:
                     found[target] = MODE_PERMITS["write"] if kind is Kind.RWMUTEX else 1
         return tuple(found.items())
+
+    def namespace(self, annotation: Annotation) -> str:
+        """Return the name of one namespace, empty for none."""
+        names = self.words(annotation)
+        if len(names) > 1:
+            raise InvalidInput(
+                f"annotation {annotation} {quoted(self[annotation])} names several namespaces: {ONE_NAMESPACE}; "
+                "name one, and put all objects that the pod acquires there"
+            )
+        return check_namespace(names[0], f"annotation {annotation}") if names else ""
 
     def run(self, annotation: Annotation) -> str:
         """Return the run or the arrival ID of a pod, empty for none."""

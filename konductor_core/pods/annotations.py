@@ -26,6 +26,7 @@ __all__ = [
     "ENABLED_LABEL",
     "FALSE",
     "FORMER_UNTIL",
+    "GUESTS",
     "JOB_INDEX",
     "JOB_NAME",
     "JOB_UID",
@@ -147,6 +148,15 @@ class Annotation(StrEnum):
         "`name=read` or `name=write`, several with commas; `name` alone means `write`",
         "RWMutexes that the pod locks in the same way, at once with everything else that it acquires.",
         "warehouse=read",
+    )
+    ACQUIRE_NAMESPACE = (
+        "acquire-namespace",
+        "the name of a namespace",
+        (
+            "The namespace of all semaphores, leases and locks that the pod acquires, also through the API; by default "
+            "its own. That namespace must be shared with the pod's. Waits and arrivals stay in the pod's namespace."
+        ),
+        "warehouse",
     )
     PERMITS = (
         "permits",
@@ -398,6 +408,9 @@ CLEAR: Final = f"{PREFIX}clear-redis"
 
 FORMER_UNTIL: Final = f"{PREFIX}former-password-until"
 """Annotation of that Secret: when the passwords before the present one end, in RFC 3339."""
+
+GUESTS: Final = f"{PREFIX}guests"
+"""Annotation of that Secret: the namespaces that have access to this one, also those whose holders still finish."""
 
 TLS_SINCE: Final = f"{PREFIX}tls-since"
 """Annotation of that Secret: when its URL changed to one with TLS, in RFC 3339, while pods from before still run."""

@@ -60,9 +60,14 @@ class Wait(Target):
 
 @dataclass(frozen=True, slots=True)
 class Acquire(Target):
-    """An object of which the pod acquires permits."""
+    """An object of which the pod acquires permits. Its `namespace` is empty for the pod's own."""
 
     permits: int = 1
+    namespace: str = field(default="", kw_only=True)
+
+    def ref(self, namespace: str) -> ObjectRef:
+        """Return the reference of the object for a pod of this namespace."""
+        return ObjectRef(self.kind, self.namespace or namespace, self.name, self.key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +91,7 @@ class Coordination:
     waits: tuple[Wait, ...] = ()
     wait_mode: WaitMode = "init"
     acquires: tuple[Acquire, ...] = ()
+    acquire_namespace: str = ""
     renews: bool = True
     ttl_ms: int | None = None
     acquire_timeout_ms: int | None = None
@@ -150,6 +156,7 @@ class Coordination:
         _refuse_unknown(values)
         timeout_ms = values.duration(Annotation.WAIT_TIMEOUT)
         permits = values.count(Annotation.PERMITS, default=1, minimum=1, maximum=COUNT_MAX)
+        namespace = values.namespace(Annotation.ACQUIRE_NAMESPACE)
         found = cls(
             waits=tuple(
                 Wait(kind, name, timeout_ms if own_ms is None else own_ms, key=key)
@@ -158,10 +165,11 @@ class Coordination:
             ),
             wait_mode=values.choice(Annotation.WAIT_MODE, "init", "schedule"),
             acquires=tuple(
-                Acquire(kind, name, own or permits, key=key)
+                Acquire(kind, name, own or permits, key=key, namespace=namespace)
                 for kind, annotation in ACQUIRES.items()
                 for (name, key), own in values.targets_with_amounts(annotation, kind)
             ),
+            acquire_namespace=namespace,
             ttl_ms=values.duration(Annotation.TTL, minimum_ms=MIN_KEPT_TTL),
             acquire_timeout_ms=values.duration(Annotation.ACQUIRE_TIMEOUT),
             schedule_timeout_ms=values.duration(Annotation.SCHEDULE_TIMEOUT, minimum_ms=SECOND) or SCHEDULE_TIMEOUT,
@@ -229,6 +237,7 @@ def _refuse_unused(values: Values, found: Coordination) -> None:
         ((Annotation.WAIT_TIMEOUT,), found.waits, WAITS),
         ((Annotation.WAIT_MODE,), found.waits or found.acquires, {**WAITS, **ACQUIRES}),
         (_HOLDING, found.acquires, ACQUIRES),
+        ((Annotation.ACQUIRE_NAMESPACE,), found.acquires or found.api, ACQUIRES),
         ((Annotation.PERMITS,), any(each.kind is Kind.SEMAPHORE for each in found.acquires), _COUNTED),
         ((Annotation.ARRIVE_ON,), found.arrives, ARRIVES),
         ((Annotation.HOLDER,), found.asks, {**ACQUIRES, **WAITS}),

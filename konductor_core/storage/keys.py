@@ -10,7 +10,8 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   pod uid node, look: when its waiter asks next by itself, told:
                                                   when it got its last message, slow: it was skipped alive, moves:
                                                   how often it went on to another queue (probe probed answered), or
-                                                  cancelled; TTL 60 s, kept by heartbeats.
+                                                  cancelled; TTL 60 s, kept by heartbeats. A guest has guestpod and
+                                                  guestuid in place of pod and uid, also in its lease.
                                                   The controller asks as `pod/<uid>` for an unscheduled pod: TTL 11 min
     konductor:{ns}:wake:<request>         list    a waiter blocks on it: `granted <when> <token> <ttl>`, `arm <ms>`,
                                                   `watch <ms>`, `look`, `probe`, `deleted`; TTL 60 s
@@ -20,6 +21,9 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
                                                   TTL 60 s, kept by the controller
+    konductor:{ns}:guests                 string  the namespaces that this one is shared with, separated by spaces;
+                                                  TTL 2 min, kept by the controller
+    konductor:{ns}:hosts                  string  the same for the namespaces that this one has access to
     konductor:{ns}:marker                 string  1 once the controller has stored the whole namespace;
                                                   if it is missing, Redis has lost its data
     konductor:{ns}:mirrors                hash    object -> uid of the custom resource that mirrors it
@@ -40,7 +44,9 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
                                                   calm: until then functions can skip leases and queue;
                                                   watched: when the waiters behind the head
                                                   ask next by themselves; offered: since when waiters may not have
-                                                  taken a grant; guarded: when a waiter looks for that
+                                                  taken a grant; guarded: when a waiter looks for that; cap:
+                                                  maxPerNamespace; shares: a stamp, then `<namespace>=<permits>`;
+                                                  queued: the namespaces that may wait; shared: it has had guests
                                                   of a once also: done executor sealed result failures
                                                   failed failer reason
     o:leases                              zset    holder -> expiry; +inf for a lease without an end
@@ -160,6 +166,16 @@ def awaited(namespace: str) -> str:
 def obstacles(namespace: str) -> str:
     """Return the key of the controller's note on pods that cannot start."""
     return _of(namespace, "obstacles")
+
+
+def guests(namespace: str) -> str:
+    """Return the key of the namespaces that a namespace is shared with."""
+    return _of(namespace, "guests")
+
+
+def hosts(namespace: str) -> str:
+    """Return the key of the shared namespaces that a namespace has access to."""
+    return _of(namespace, "hosts")
 
 
 def alive(namespace: str, uid: str) -> str:

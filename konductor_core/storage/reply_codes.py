@@ -20,6 +20,7 @@ class Code(StrEnum):
     DUPLICATE = "duplicate"
     FIXED = "fixed"
     ENDLESS = "endless"
+    UNINVITED = "uninvited"
     RENEWED = "renewed"
     LOST = "lost"
     RELEASED = "released"

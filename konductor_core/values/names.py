@@ -22,6 +22,8 @@ NAME_PATTERN: Final = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0
 LABEL_PATTERN: Final = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _NAME: Final = re.compile(NAME_PATTERN)
 _LABEL: Final = re.compile(LABEL_PATTERN)
+GUEST: Final = re.compile(r"@([-a-z0-9]{1,63})/")
+"""The beginning of a holder's name that says from which namespace it is. `lua/lib/names.lua` has the same."""
 _MISREAD: Final = re.compile(r"[\x00-*,:-?\[-^`{-}\x7F]")
 """The characters of a key that a reference has as `%XX`. Shells, annotations and Redis keys give them a meaning.
 
@@ -95,11 +97,19 @@ def check_namespace(value: str, what: str = "namespace") -> str:
 
 
 def check_holder(value: str, what: str = "holder") -> str:
-    """Return `value` if it can name a holder or an arrival: printable text of 1 to 253 bytes of UTF-8."""
+    """Return `value` if it can name a holder or an arrival: printable text of 1 to 253 bytes of UTF-8.
+
+    The namespace before the name of a guest does not count.
+    """
     _check_text(value, what)
     if not value:
         raise InvalidInput(f"{what} is empty: give it a name, for example the pod's")
-    if len(value) > HOLDER_MAX_BYTES or len(value.encode(errors="surrogatepass")) > HOLDER_MAX_BYTES:
+    guest = GUEST.match(value)
+    return _check_line(value, what, HOLDER_MAX_BYTES + (guest.end() if guest else 0))
+
+
+def _check_line(value: str, what: str, most: int) -> str:
+    if len(value) > most or len(value.encode(errors="surrogatepass")) > most:
         raise InvalidInput(f"{what} {quoted(value)} is too long: use at most {HOLDER_MAX_BYTES} bytes")
     if not value.isprintable():
         raise InvalidInput(f"{what} {quoted(value)} is not valid: leave out line breaks and other control characters")
@@ -112,7 +122,8 @@ def check_key(value: str, what: str = "key") -> str:
     """Return `value` if it can be a key of a keyed object: printable text of 1 to 253 bytes of UTF-8."""
     if value == "":
         raise InvalidInput(f"{what} is empty: write what it stands for, for example a date or a customer")
-    return check_holder(value, what)
+    _check_text(value, what)
+    return _check_line(value, what, HOLDER_MAX_BYTES)
 
 
 def check_text(value: str, what: str) -> str:

@@ -6,6 +6,7 @@ import os
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from konductor_core.values.guests import USER_PREFIX
 from konductor_core.values.names import check_holder, check_namespace
 
 if TYPE_CHECKING:
@@ -81,6 +82,19 @@ def namespace(env: Mapping[str, str], context: str | None = None) -> str:
     if found and found.namespace:
         return check_namespace(found.namespace, f"the namespace of kubeconfig's context {found.name}")
     return "default"
+
+
+def pod_namespace(env: Mapping[str, str], redis_user: str | None = None) -> str:
+    """Return the namespace of this process's pod, or nothing.
+
+    That of the service account counts only with the Redis user of that namespace. With a Redis of their own, programs
+    choose names for namespaces that need not exist in the cluster.
+    """
+    for variable in ("KONDUCTOR_POD_NAMESPACE", "POD_NAMESPACE"):
+        if value := env.get(variable):
+            return check_namespace(value, variable)
+    found = read(SERVICE_ACCOUNT_NAMESPACE).strip() if redis_user else ""
+    return found if redis_user == USER_PREFIX + found else ""
 
 
 class Owner(NamedTuple):

@@ -1,5 +1,6 @@
 -- Queues a request: its hash, its places in the queues, and other waiters of the same holder.
 
+--@import guests: pod_fields
 --@import journal: note_awaited, record, wake
 --@import key_lists: key_lists
 --@import names: is_parked, lease_key, request_key, sequence_key, wake_key
@@ -81,9 +82,10 @@ local function keep_request(ask)
         call('PEXPIRE', sequence_key(), WAITER_TTL)
       end
     end
+    local pod, uid = pod_fields(ask.holder)
     call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
-      'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', ask.pod,
-      'uid', ask.uid, 'node', ask.node)
+      'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
+      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node)
     known = ask
   else
     local probe = call('HGET', key, 'probe')

@@ -1,9 +1,11 @@
 -- Requests of a holder that already has a lease: it keeps the lease and its token.
 
+--@import contenders: has_contender
+--@import guests: pod_fields, read_pod
 --@import journal: record
 --@import leases: moment_for, set_expiry, set_permits, ttl_for
 --@import names: alive_key, is_parked, lease_key
---@import permits: end_lease, entry_of, fits, head_of
+--@import permits: end_lease, entry_of, fits, is_too_large
 --@import requests: confirm
 --@export first_item, is_of_predecessor, keep_all, lease_of
 
@@ -30,9 +32,10 @@ local function lease_of(ask, item)
   if not ends then
     return nil
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'permits', 'claim', 'request', 'pod', 'uid')
+  local t = call('HMGET', lease_key(object, holder), 'token', 'permits', 'claim', 'request')
   if t[1] and score_of(ends) > NOW then
-    return {token = t[1], permits = tonumber(t[2]), claimed = t[3], request = t[4], pod = t[5], uid = t[6]}
+    local pod, uid = read_pod(lease_key(object, holder))
+    return {token = t[1], permits = tonumber(t[2]), claimed = t[3], request = t[4], pod = pod, uid = uid}
   end
   end_lease(object, holder, ends)
   return nil
@@ -45,13 +48,13 @@ local function is_of_predecessor(ask, lease)
 end
 
 -- Returns why the lease cannot change to the permits asked for, or nil. It can always shrink, and it never queues.
-local function objection(item)
+local function objection(ask, item)
   local object, more = item.object, item.permits - item.lease.permits
   if more ~= 0 and is_fixed(object) then
     return FIXED
-  elseif more > 0 and object.permits > 0 and item.permits > object.permits then
+  elseif more > 0 and is_too_large(object, item.permits) then
     return IMPOSSIBLE
-  elseif more > 0 and (head_of(object) or not fits(object, more)) then
+  elseif more > 0 and (has_contender(object, ask.holder) or not fits(object, ask.holder, more)) then
     return REFUSED
   end
   return nil
@@ -72,7 +75,8 @@ local function keep_one(ask, item)
     confirm(object, holder, call('HGET', object.waiting, holder))
   end
   if ask.uid ~= '' then -- this may be a later pod of the same name; the lease must not end with the earlier one
-    call('HSET', twin, 'pod', ask.pod, 'uid', ask.uid, 'node', ask.node)
+    local pod, uid = pod_fields(ask.holder)
+    call('HSET', twin, pod, ask.pod, uid, ask.uid, 'node', ask.node)
   end
   if lease.request ~= ask.id then
     call('HSET', twin, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
@@ -87,7 +91,7 @@ end
 -- Continues all leases or none: each is checked before the first is changed.
 local function keep_all(ask)
   for _, item in ipairs(ask.items) do
-    local code = objection(item)
+    local code = objection(ask, item)
     if code then
       return code, item.object
     end

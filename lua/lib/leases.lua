@@ -1,8 +1,10 @@
 -- A single lease: its end, its permits, its token, and the hash that people read.
 
+--@import guests: pod_fields
 --@import journal: record, set
---@import names: lease_key, request_key
+--@import names: guest_of, lease_key, request_key
 --@import permits: entry_of, expect_end
+--@import shares: shares
 --@export add_lease, describe_lease, grant, is_cancelled, moment_after, moment_for, set_expiry, set_permits, ttl_for
 
 -- Returns when a lease of `ttl` ms ends; 0 means never.
@@ -51,6 +53,7 @@ local function set_permits(object, holder, permits, before)
   end
   object.extra = object.extra + permits - before
   object.has_new_parts = true
+  shares.add(object, holder, permits - before)
   set(object, 'extra', text(object.extra))
 end
 
@@ -66,6 +69,10 @@ local function add_lease(object, holder, moment)
   end
   object.count = object.count and object.count + 1
   object.ends = object.ends and math.min(object.ends, moment)
+  shares.add(object, holder, 1)
+  if guest_of(holder) then
+    set(object, 'shared', '1')
+  end
   note_span(object, moment)
   expect_end(object, moment)
   return true
@@ -74,11 +81,12 @@ end
 -- Adds the pod that holds the lease, where known, and whether the grant still needs to be confirmed.
 local function owner_fields(ask, claimed)
   local fields = claimed and {'claim', '1'} or {}
+  local pod, uid = pod_fields(ask.holder)
   if ask.pod ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'pod', ask.pod
+    fields[#fields + 1], fields[#fields + 2] = pod, ask.pod
   end
   if ask.uid ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'uid', ask.uid
+    fields[#fields + 1], fields[#fields + 2] = uid, ask.uid
   end
   if ask.node ~= '' then
     fields[#fields + 1], fields[#fields + 2] = 'node', ask.node

@@ -1,7 +1,7 @@
 -- Names of keys. All of a namespace share a hash tag, so they are on the server that the routing key leads to.
 
---@export alive_key, awaited_key, dirty_key, id_of, index_key, is_parked, lease_key, meta_of, names_key, request_key
---@export sequence_key, split_id, waiters_key, wake_key
+--@export alive_key, awaited_key, dirty_key, guest_of, guests_key, id_of, index_key, is_parked, lease_key, meta_of
+--@export names_key, namespace_of, request_key, sequence_key, split_id, waiters_key, wake_key
 
 -- All objects of the namespace.
 local function index_key()
@@ -40,6 +40,23 @@ end
 -- Exists while the keeper of a pod runs.
 local function alive_key(uid)
   return PREFIX .. 'alive:' .. uid
+end
+
+-- The namespaces that this one is shared with.
+local function guests_key()
+  return PREFIX .. 'guests'
+end
+
+-- Returns the namespace of a holder: 'team-a' for '@team-a/load', and that of the object for any other name.
+local function namespace_of(holder)
+  return string.byte(holder) == 64 and string.match(string.sub(holder, 2, 65), '^([-a-z0-9]+)/')
+    or string.sub(PREFIX, 12, -3)
+end
+
+-- Returns the namespace of a holder if it is not the object's, or false.
+local function guest_of(holder)
+  local namespace = string.byte(holder) == 64 and namespace_of(holder)
+  return namespace ~= string.sub(PREFIX, 12, -3) and namespace
 end
 
 -- The waiters of a latch. They stand in no queue.

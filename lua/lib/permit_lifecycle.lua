@@ -4,9 +4,10 @@
 --@import key_lists: key_lists
 --@import keys: keys
 --@import names: lease_key
---@import permits: drop_lease, entry_of, object_named, object_of_key
+--@import permits: drop_lease, entry_of, is_too_large, object_named, object_of_key
 --@import requests: leave_queue, order_of, read_request, request_of
 --@import retries: next_epoch, recall, remember
+--@import shares: shares
 --@export lifecycle, object_for
 
 local lifecycle = {}
@@ -114,6 +115,7 @@ do
     call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',
       text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
     object.fields = {}
+    shares.forget(object)
     object.changed = true
     if object.keyed and not object.parent and not former then
       keys.end_all(object)
@@ -163,9 +165,9 @@ do
       return true
     end
     for _, item in ipairs(request and request.items or {}) do
-      if item.id == object.id and object.permits > 0 and item.permits > object.permits then
+      if item.id == object.id and is_too_large(object, item.permits) then
         for _, other in ipairs(request.items) do
-          leave_queue(object_named(other.id), holder)
+          leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
         end
         record(object, 'ejected', holder, '', text(item.permits), '')
         wake(request.id, 'look')
@@ -190,10 +192,10 @@ do
     until #holders == 0
   end
 
-  -- Returns the argument that says for how long each start counts; nil for an object whose leases are held.
-  function lifecycle.window_argument(i)
-    local window = whole(i, 'window', 0)
-    return window > 0 and text(window) or nil
+  -- Returns an argument for a field that a spec may leave out: a number, or nil for 0.
+  function lifecycle.optional(i, name)
+    local number = whole(i, name, 0)
+    return number > 0 and text(number) or nil
   end
 
   -- Gives the object a spec, which includes its owner and labels.
@@ -205,11 +207,16 @@ do
     call('HSET', object.meta, unpack(fields))
     object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
     object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
+    if object.cap and not spec.cap then
+      call('HDEL', object.meta, 'cap')
+    end
+    object.cap = tonumber(spec.cap or '')
+    shares.forget(object)
     eject_all(object)
   end
 
   -- The kind of all objects that grant permits, for `keys.follow`.
-  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window'}
+  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap'}
   lifecycle.update = lifecycle.write_spec
 
   function lifecycle.create(object, spec)

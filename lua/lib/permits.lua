@@ -5,8 +5,9 @@
 --@import keys: keys
 --@import names: id_of, lease_key, meta_of
 --@import retries: forget, remember
+--@import shares: shares
 --@export STARTED, check_count, conclude, drop_lease, end_lease, entry_of, expect_end, fits, head_of, in_use
---@export next_expiry, object_named, object_of_key, return_lease, terms_of
+--@export is_too_large, next_expiry, object_named, object_of_key, return_lease, terms_of
 
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000
@@ -31,8 +32,14 @@ local function in_use(object)
   return object.count + object.extra
 end
 
-local function fits(object, permits)
+local function fits(object, holder, permits)
   return object.epoch and not object.done and object.permits - in_use(object) >= permits
+    and shares.allow(object, holder, permits)
+end
+
+-- True if so many permits can never be granted. A paused object may get any number.
+local function is_too_large(object, permits)
+  return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
 end
 
 -- Records that a lease ends at `moment`. The object is calm until then at the latest.
@@ -73,12 +80,14 @@ local function drop_lease(object, holder)
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true
+  shares.add(object, holder, -1)
   if object.extra > 0 then
     local permits = call('HGET', object.weights, holder)
     if permits then
       call('HDEL', object.weights, holder)
       object.extra = object.extra - (tonumber(permits) - 1)
       set(object, 'extra', text(object.extra))
+      shares.add(object, holder, 1 - tonumber(permits))
     end
   end
   return true
@@ -189,6 +198,7 @@ local function conclude(object)
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
   end
+  shares.save(object)
   save(object)
 end
 
@@ -208,7 +218,7 @@ end
 -- Opens an object by reading its hash. For a calm object, nothing else needs to be read.
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -216,11 +226,15 @@ local function open(id, meta)
     extra = tonumber(m[5]) or 0, grants = tonumber(m[6]) or 0, expiries = tonumber(m[7]) or 0,
     calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
     kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
-    wanted = tonumber(m[14] or '') or 0, count = false, ends = false, offers = 0, skipped = 0,
+    wanted = tonumber(m[14] or '') or 0, cap = tonumber(m[15] or ''), count = false, ends = false, offers = 0,
+    skipped = 0,
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
+  if object.cap then
+    shares.load(object)
+  end
   if object.calm <= NOW then
     look(object)
   end

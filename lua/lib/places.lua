@@ -2,10 +2,12 @@
 -- leaves the others to whoever can use them. One that has moved as often as it names objects also keeps its turn at
 -- those before that object, so that it cannot be passed for ever. All queues have one order, so none waits in a circle.
 
---@import journal: record, wake
---@import names: request_key
---@import permits: entry_of, expect_end, fits, head_of, object_named, terms_of
---@import requests: leave_queue, order_of, promote, request_of
+--@import contenders: next_contender
+--@import journal: record, set, wake
+--@import names: guest_of, namespace_of, request_key
+--@import permits: entry_of, expect_end, fits, is_too_large, object_named, terms_of
+--@import requests: leave_queue, order_of, promote
+--@import shares: shares
 --@export enter_queue, is_placed, mark_waiter, places_for, settle, stands_in, sticking_point
 
 -- Returns a request's items with their objects. Keys come first, then the objects of which it asks the larger share:
@@ -52,6 +54,10 @@ local function enter_queue(object, request, permits)
   object.head = nil
   object.promoted = object.promoted and request.aged > NOW
   mark_waiter(object, request)
+  shares.note_waiter(object, holder)
+  if object.epoch and guest_of(holder) then
+    set(object, 'shared', '1')
+  end
   record(object, 'queued', request.holder, '', text(permits), 'seq=' .. text(request.seq) .. ' priority=' ..
     text(request.priority))
 end
@@ -61,28 +67,27 @@ local function has_turn(object, request)
   if object.waiters > 0 then
     promote(object)
   end
-  while may_go_on() do
-    local holder = head_of(object)
-    if not holder or holder == entry_of(object, request) then
-      return true
-    end
-    local first = request_of(object, holder)
-    if first then
-      return tonumber(order_of(request)) < tonumber(order_of(first))
-        or terms_of(object).policy == 'Backfill' and first.aged > NOW
-    end
+  local passed = {}
+  local first = next_contender(object, 0, passed)
+  if passed[namespace_of(request.holder)] and not (first and first.id == request.id) then
+    return false -- a larger request of its namespace waits for the cap
+  elseif not first or entry_of(object, first) == entry_of(object, request) then
+    return STEPS >= 0
   end
-  return false
+  return tonumber(order_of(request)) < tonumber(order_of(first))
+    or terms_of(object).policy == 'Backfill' and first.aged > NOW
 end
 
 -- Returns the items for which a request must queue, the one that it cannot have last; none if it can be granted. `at`
--- is an object at which it has its turn.
+-- is an object at which it has its turn. While its namespace is at a cap, it keeps no turn that others would wait for.
 local function places_for(request, at)
   local places = {}
   for i, item in ipairs(narrowest_first(request)) do
     places[i] = item
-    if not fits(item.object, item.permits) or (item.object ~= at and not has_turn(item.object, request)) then
-      return (request.moves or 0) >= #request.items and places or {item}
+    local object = item.object
+    if not fits(object, request.holder, item.permits) or (object ~= at and not has_turn(object, request)) then
+      local keeps_turns = (request.moves or 0) >= #request.items and shares.allow(object, request.holder, item.permits)
+      return keeps_turns and places or {item}
     end
   end
   return {}
@@ -93,7 +98,7 @@ end
 local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if not object.epoch or object.done or (object.permits > 0 and item.permits > object.permits) then
+    if not object.epoch or object.done or is_too_large(object, item.permits) then
       return object
     end
     local holder = entry_of(object, request)
@@ -137,7 +142,7 @@ end
 -- moved to other queues.
 local function settle(request, at)
   if #request.items == 1 then
-    return fits(at, request.items[1].permits), false
+    return fits(at, request.holder, request.items[1].permits), false
   end
   local stuck = sticking_point(request)
   if stuck then

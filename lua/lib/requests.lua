@@ -1,6 +1,7 @@
 -- Requests that wait for permits, and their order. Members of a queue are holders. Their requests are hashes with a
 -- TTL, so a waiter without a heartbeat is forgotten by itself.
 
+--@import guests: is_uninvited
 --@import journal: record, wake
 --@import names: is_parked, lease_key, request_key, wake_key
 --@import permits: entry_of, object_named
@@ -20,14 +21,14 @@ end
 -- Returns a request from its hash, or nil if it is forgotten.
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves')
+    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid')
   if not r[1] then
     return nil
   end
   local request = {
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
-    aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[8], uid = r[9], node = r[10], look = tonumber(r[11]),
-    moves = tonumber(r[12]),
+    aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
+    look = tonumber(r[11]), moves = tonumber(r[12]),
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -114,12 +115,12 @@ local function skip(object, holder)
 end
 
 -- Returns the living request of a queued holder. A dead one is skipped, in all of its queues: no other call would do
--- so for an object of which no grant has lapsed.
+-- so for an object of which no grant has lapsed. So is that of a guest that is not invited any more.
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
   local is_known = request and mentions(request, object)
-  if is_known and not is_dead(object, id) then
+  if is_known and not is_dead(object, id) and not is_uninvited(holder) then
     return request
   end
   skip(object, holder)

@@ -1,16 +1,15 @@
 -- Grants permits to every waiter whose turn it is, as far as they fit.
 
 --@import claims: check_grants, note_offer
+--@import contenders: BACKFILL_SCAN, next_contender
 --@import journal: set, wake
 --@import key_lists: key_lists
 --@import leases: grant, moment_after, ttl_for
 --@import names: is_parked, request_key, wake_key
---@import permits: entry_of, head_of, in_use, object_named, terms_of
+--@import permits: entry_of, in_use, object_named, terms_of
 --@import places: mark_waiter, settle
---@import requests: leave_queue, promote, request_of
+--@import requests: leave_queue, promote
 --@export serve
-
-local BACKFILL_SCAN = 128
 
 local function count_wait(object, request)
   local terms = terms_of(object)
@@ -59,28 +58,22 @@ end
 -- Grants to the waiters of one object whose turn it is, and sends on those that wait for another object. Returns true
 -- if it has done either.
 local function serve_queue(object)
-  local rank, progress = 0, false
-  while in_use(object) < object.permits and rank < BACKFILL_SCAN and may_go_on() do
-    local holder = head_of(object)
-    if rank > 0 then
-      holder = call('ZRANGE', object.queue, rank, rank)[1]
-    end
-    if not holder then
+  local rank, passed, bypassed, progress = 0, {}, 0, false
+  while in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
+    local request, at = next_contender(object, rank, passed)
+    if not request then
       break
     end
-    local request = request_of(object, holder)
-    if request then
-      local can_go, has_moved = settle(request, object)
-      if can_go then
-        admit(request)
-        rank, progress = 0, true
-      elseif has_moved then
-        progress = true
-      elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then
-        rank = rank + 1
-      else
-        break
-      end
+    local can_go, has_moved = settle(request, object)
+    if can_go then
+      admit(request)
+      rank, passed, bypassed, progress = 0, {}, 0, true
+    elseif has_moved then
+      rank, progress = at, true
+    elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then
+      rank, bypassed = at + 1, bypassed + 1
+    else
+      break
     end
   end
   return progress

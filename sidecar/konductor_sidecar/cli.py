@@ -15,7 +15,7 @@ from konductor_core import __version__
 from konductor_core.errors import InvalidInput, KonductorError, either, instead, quoted
 from konductor_core.values.amounts import parse_amount
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.names import split_key
+from konductor_core.values.names import check_namespace, split_key
 from konductor_sidecar import init_containers, keeper
 from konductor_sidecar.ready import HOOK_PATIENCE, PATIENCE, is_ready
 
@@ -50,6 +50,12 @@ OPENING: Final = Checked("object", partial(_object, (Kind.BARRIER, Kind.GATE, Ki
 ARRIVED_AT: Final = Checked("object", partial(_object, (Kind.BARRIER, Kind.WAITGROUP)))
 AMOUNT: Final = Checked("object", lambda text, _what: parse_amount(text))
 LIMIT: Final = Checked("duration", lambda text, _what: None if text == FOREVER else DURATION(text))
+
+namespace_option = click.option(
+    "--namespace",
+    type=Checked("namespace", check_namespace),
+    help="The namespace of semaphores, leases and locks; by default that of the pod.",
+)
 
 _OF_ONE_WAIT: Final = click.Command(
     "wait",
@@ -120,6 +126,7 @@ def arrive(objects: Sequence[ObjectRef]) -> None:
     metavar=f"KIND/NAME[/KEY] DURATION|{FOREVER}",
     help="First wait for this object, as the command wait does; may be repeated.",
 )
+@namespace_option
 def acquire(
     *,
     amounts: Sequence[tuple[str, int]],
@@ -128,11 +135,14 @@ def acquire(
     priority: int,
     holder: str | None,
     after: Sequence[tuple[ObjectRef, str | None]],
+    namespace: str | None,
 ) -> None:
     """Acquire permits for the pod, all or none, and hand them over to the keeper."""
     if len(dict(amounts)) < len(amounts):
         raise InvalidInput("an object is named twice: name each once, with all the permits of it")
-    init_containers.acquire_all(dict(amounts), ttl=ttl, timeout=timeout, priority=priority, holder=holder, after=after)
+    init_containers.acquire_all(
+        dict(amounts), ttl=ttl, timeout=timeout, priority=priority, holder=holder, after=after, namespace=namespace
+    )
 
 
 @sidecar.command()
@@ -150,15 +160,16 @@ def acquire(
     is_flag=True,
     help="Exit 4 instead of queueing, if a lease has ended before the pod's own containers started.",
 )
-def keep(on_lost: str, *, api: bool, no_loopback: bool, no_wait: bool) -> None:
+@namespace_option
+def keep(on_lost: str, namespace: str | None, *, api: bool, no_loopback: bool, no_wait: bool) -> None:
     """Renew the pod's leases until SIGTERM, then release them."""
     with keeper.failing_by_hook() if no_wait else nullcontext():
         if api:
             from konductor_sidecar.api import keeper as with_api
 
-            asyncio.run(with_api.keep(on_lost, loopback=not no_loopback, queues=not no_wait))
+            asyncio.run(with_api.keep(on_lost, loopback=not no_loopback, queues=not no_wait, namespace=namespace))
         else:
-            keeper.keep(on_lost, queues=not no_wait)
+            keeper.keep(on_lost, queues=not no_wait, namespace=namespace)
 
 
 @sidecar.command()

@@ -11,6 +11,7 @@ from koncli.output.formats import message, remind_of_runs
 from koncli.output.progress import Waiting
 from konductor_core.client import Konductor
 from konductor_core.errors import Denied, KonductorError, WaitTimeout, WouldBlock
+from konductor_core.flows import guests
 from konductor_core.settings.config import Settings
 from konductor_core.values.amounts import leased_object, named
 from konductor_core.values.clock import boot_id
@@ -137,10 +138,12 @@ def acquire_all(
     priority: int,
     holder: str | None,
     after: Sequence[tuple[ObjectRef, str | None]] = (),
+    namespace: str | None = None,
 ) -> None:
     """Wait for the objects of `after`, acquire permits, `semaphore/x` → amount, and write the grants to the volume.
 
-    A restarted container gets the same grants again. After an error, nothing is held or queued.
+    The permits are those of `namespace`, by default the pod's. A restarted container gets the same grants again.
+    After an error, nothing is held or queued.
     """
     volume = Volume(root(os.environ))
     for name in ("ready", "started"):  # of a former sandbox of the pod
@@ -150,10 +153,12 @@ def acquire_all(
     names = sorted(amounts)
     leases: Sequence[Lease] = ()
     with Konductor(settings=settings) as k, _passed(k, volume, after), Waiting(", ".join(names)) as progress:
-        deadline = Deadline(volume, "acquire", timeout)
+        deadline, host = Deadline(volume, "acquire", timeout), k.in_namespace(namespace or k.namespace)
+        if host.namespace != k.namespace:
+            host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
         try:
-            ask = partial(k.acquire_all, amounts, ttl, deadline.left, priority, holder=holder, on_progress=progress)
-            leases = _acquire(k, volume, ask)
+            ask = partial(host.acquire_all, amounts, ttl, deadline.left, priority, holder=holder, on_progress=progress)
+            leases = _acquire(host, volume, ask)
             _write_grants(volume, names, leases)
         except WaitTimeout:
             deadline.forget()

@@ -56,7 +56,7 @@ def failing_by_hook() -> Iterator[None]:
         raise
 
 
-def keep(on_lost: str, *, queues: bool) -> None:
+def keep(on_lost: str, *, queues: bool, namespace: str | None = None) -> None:
     """Take over the grants in the volume, renew them until SIGTERM or SIGINT, release them.
 
     The signals were kept pending until now. From here on, they raise `TerminatedError`.
@@ -67,6 +67,7 @@ def keep(on_lost: str, *, queues: bool) -> None:
     with Konductor(settings=Settings.load()) as k:
         k.driver.claims = False  # the volume tells when a lease ends
         ledger = Ledger(k, volume, uid, partial(react, on_lost, uid), partial(calls.put, None))
+        ledger.host = k.in_namespace(namespace or k.namespace)
         ledger.is_loss_final = on_lost == "signal"
         try:
             if os.getpid() == 1:

@@ -12,6 +12,7 @@ from konductor_core.controller.observability.monitoring import Metrics
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.models.crd_schema import crds
 from konductor_core.pods import annotations as marks
+from konductor_core.values.guests import SHARED_WITH
 from konductor_webhook.app import Metrics as WebhookMetrics
 from konductor_webhook.containers import Defaults
 from konductor_webhook.inject import inject
@@ -30,6 +31,7 @@ def entries() -> Iterator[Entry]:
     names = [
         *marks.Annotation,
         GATES_FROM,
+        SHARED_WITH,
         *(each for each in vars(marks).values() if isinstance(each, str)),
     ]
     yield from (("annotations and labels", str(name)) for name in names if re.fullmatch(r"konductor\.io/\S+", name))

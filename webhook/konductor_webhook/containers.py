@@ -150,6 +150,8 @@ class Builder:
             args += ["--timeout", to_text(wanted.acquire_timeout_ms)]
         if wanted.priority:
             args += ["--priority", str(wanted.priority)]
+        if wanted.acquire_namespace:
+            args += ["--namespace", wanted.acquire_namespace]
         for wait in after:
             args += ["--after", wait.id, "forever" if wait.timeout_ms is None else to_text(wait.timeout_ms)]
         return self._container(f"{PREFIX}acquire", "acquire", *args)
@@ -157,6 +159,8 @@ class Builder:
     def keeper(self) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
         args = ["--on-lost", self.wanted.on_lost, *(["--no-wait"] if self.is_current else [])]
+        if self.wanted.acquire_namespace:
+            args += ["--namespace", self.wanted.acquire_namespace]
         if self.wanted.api:
             args += ["--api"]
             if self.host_network:  # other pods on the node can reach its loopback

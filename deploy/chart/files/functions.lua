@@ -1,5 +1,5 @@
-#!lua name=konductor_e9ab3e4bfe
-local LIBRARY = 'konductor_e9ab3e4bfe'
+#!lua name=konductor_c47ee7ed2b
+local LIBRARY = 'konductor_c47ee7ed2b'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -183,6 +183,17 @@ end
 local function alive_key(uid)
   return PREFIX .. 'alive:' .. uid
 end
+local function guests_key()
+  return PREFIX .. 'guests'
+end
+local function namespace_of(holder)
+  return string.byte(holder) == 64 and string.match(string.sub(holder, 2, 65), '^([-a-z0-9]+)/')
+    or string.sub(PREFIX, 12, -3)
+end
+local function guest_of(holder)
+  local namespace = string.byte(holder) == 64 and namespace_of(holder)
+  return namespace ~= string.sub(PREFIX, 12, -3) and namespace
+end
 local function waiters_key(meta)
   return meta .. ':waiters'
 end
@@ -201,10 +212,10 @@ end
 local function meta_of(id)
   return PREFIX .. string.gsub(id, '/', ':', 1)
 end
-lib.names = {alive_key=alive_key, awaited_key=awaited_key, dirty_key=dirty_key, id_of=id_of,
-  index_key=index_key, is_parked=is_parked, lease_key=lease_key, meta_of=meta_of, names_key=names_key,
-  request_key=request_key, sequence_key=sequence_key, split_id=split_id, waiters_key=waiters_key,
-  wake_key=wake_key}
+lib.names = {alive_key=alive_key, awaited_key=awaited_key, dirty_key=dirty_key, guest_of=guest_of,
+  guests_key=guests_key, id_of=id_of, index_key=index_key, is_parked=is_parked, lease_key=lease_key,
+  meta_of=meta_of, names_key=names_key, namespace_of=namespace_of, request_key=request_key,
+  sequence_key=sequence_key, split_id=split_id, waiters_key=waiters_key, wake_key=wake_key}
 end
 do
 local awaited_key, dirty_key, is_parked, wake_key = lib.names.awaited_key, lib.names.dirty_key,
@@ -754,12 +765,107 @@ operation('dirty_clean', FREES, function()
 end)
 end
 do
+local guest_of, guests_key = lib.names.guest_of, lib.names.guests_key
+local function pod_fields(holder)
+  if guest_of(holder) then
+    return 'guestpod', 'guestuid'
+  end
+  return 'pod', 'uid'
+end
+local function read_pod(key)
+  local t = weigh(call('HMGET', key, 'guestpod', 'guestuid', 'pod', 'uid'))
+  return t[1] or t[3], t[2] or t[4]
+end
+local function is_uninvited(holder)
+  local guest = guest_of(holder)
+  local invited = guest and call('GET', guests_key())
+  if not invited then
+    return false
+  end
+  STEPS = STEPS - math.floor(#invited / 5000)
+  return not string.find(' ' .. invited .. ' ', ' ' .. guest .. ' ', 1, true)
+end
+lib.guests = {is_uninvited=is_uninvited, pod_fields=pod_fields, read_pod=read_pod}
+end
+do
+local set = lib.journal.set
+local namespace_of = lib.names.namespace_of
+local LONGEST_FIELD = 50000 -- characters
+local NAMES_PER_STEP = 4
+local shares = {}
+local function stamp_of(object)
+  object.count = object.count or call('ZCARD', object.leases)
+  return text(object.grants) .. '/' .. text(object.count) .. '/' .. text(object.extra)
+end
+function shares.load(object)
+  local m = call('HMGET', object.meta, 'shares', 'queued')
+  local stored = m[1] and #m[1] <= LONGEST_FIELD and m[1] or ''
+  STEPS = STEPS - math.floor(#stored / 100)
+  object.queued = m[2] and #m[2] <= LONGEST_FIELD and m[2]
+  if string.match(stored, '^%S+') == stamp_of(object) then
+    object.shares = {}
+    for namespace, permits in string.gmatch(stored, ' ([^ =]+)=(%d+)') do
+      object.shares[namespace] = tonumber(permits)
+    end
+  end
+end
+function shares.count(zset, weights)
+  local holders = members(zset, 0, math.min(LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
+  local sums, total = {}, 0
+  STEPS = STEPS - math.floor(#holders / NAMES_PER_STEP)
+  for _, holder in ipairs(holders) do
+    local namespace, permits = namespace_of(holder), weights and tonumber(call('HGET', weights, holder) or '') or 1
+    sums[namespace], total = (sums[namespace] or 0) + permits, total + permits
+  end
+  return sums, total
+end
+function shares.of(object, namespace)
+  if not object.shares then
+    local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
+    object.shares, object.uncounted = sums, call('ZCARD', object.leases) + object.extra - total
+  end
+  return (object.shares[namespace] or 0) + (object.uncounted or 0)
+end
+function shares.allow(object, holder, permits)
+  return not object.cap or shares.of(object, namespace_of(holder)) + permits <= object.cap
+end
+function shares.add(object, holder, permits)
+  if object.shares then
+    local namespace = namespace_of(holder)
+    local sum = (object.shares[namespace] or 0) + permits
+    object.shares[namespace] = sum > 0 and sum or nil
+  end
+end
+function shares.save(object)
+  if object.shares and object.epoch and object.changed and (object.uncounted or 0) == 0 then
+    local words = {stamp_of(object)}
+    for namespace, permits in pairs(object.shares) do
+      words[#words + 1] = namespace .. '=' .. text(permits)
+    end
+    set(object, 'shares', table.concat(words, ' '))
+  end
+end
+function shares.note_waiter(object, holder)
+  local word = object.queued and namespace_of(holder) .. ' '
+  if word and not string.find(' ' .. object.queued, ' ' .. word, 1, true) then
+    object.queued = object.queued .. word
+    set(object, 'queued', object.queued)
+  end
+end
+function shares.forget(object)
+  call('HDEL', object.meta, 'shares', 'queued')
+  object.shares, object.uncounted, object.queued, object.fields.shares, object.fields.queued = nil, nil, nil, nil, nil
+end
+lib.shares = {shares=shares}
+end
+do
 local check_types, record, save, set = lib.journal.check_types, lib.journal.record, lib.journal.save,
   lib.journal.set
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
 local id_of, lease_key, meta_of = lib.names.id_of, lib.names.lease_key, lib.names.meta_of
 local forget, remember = lib.retries.forget, lib.retries.remember
+local shares = lib.shares.shares
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000
 local OBJECTS_LIMIT = 100
@@ -775,8 +881,12 @@ local function in_use(object)
   object.count = object.count or call('ZCARD', object.leases)
   return object.count + object.extra
 end
-local function fits(object, permits)
+local function fits(object, holder, permits)
   return object.epoch and not object.done and object.permits - in_use(object) >= permits
+    and shares.allow(object, holder, permits)
+end
+local function is_too_large(object, permits)
+  return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
 end
 local function expect_end(object, moment)
   if moment < object.calm then
@@ -807,12 +917,14 @@ local function drop_lease(object, holder)
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true
+  shares.add(object, holder, -1)
   if object.extra > 0 then
     local permits = call('HGET', object.weights, holder)
     if permits then
       call('HDEL', object.weights, holder)
       object.extra = object.extra - (tonumber(permits) - 1)
       set(object, 'extra', text(object.extra))
+      shares.add(object, holder, 1 - tonumber(permits))
     end
   end
   return true
@@ -902,6 +1014,7 @@ local function conclude(object)
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
   end
+  shares.save(object)
   save(object)
 end
 local function terms_of(object)
@@ -917,7 +1030,7 @@ local function terms_of(object)
 end
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -925,11 +1038,15 @@ local function open(id, meta)
     extra = tonumber(m[5]) or 0, grants = tonumber(m[6]) or 0, expiries = tonumber(m[7]) or 0,
     calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
     kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
-    wanted = tonumber(m[14] or '') or 0, count = false, ends = false, offers = 0, skipped = 0,
+    wanted = tonumber(m[14] or '') or 0, cap = tonumber(m[15] or ''), count = false, ends = false, offers = 0,
+    skipped = 0,
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
+  if object.cap then
+    shares.load(object)
+  end
   if object.calm <= NOW then
     look(object)
   end
@@ -948,13 +1065,15 @@ local function object_named(id)
 end
 lib.permits = {STARTED=STARTED, check_count=check_count, conclude=conclude, drop_lease=drop_lease,
   end_lease=end_lease, entry_of=entry_of, expect_end=expect_end, fits=fits, head_of=head_of, in_use=in_use,
-  next_expiry=next_expiry, object_named=object_named, object_of_key=object_of_key, return_lease=return_lease,
-  terms_of=terms_of}
+  is_too_large=is_too_large, next_expiry=next_expiry, object_named=object_named, object_of_key=object_of_key,
+  return_lease=return_lease, terms_of=terms_of}
 end
 do
+local pod_fields = lib.guests.pod_fields
 local record, set = lib.journal.record, lib.journal.set
-local lease_key, request_key = lib.names.lease_key, lib.names.request_key
+local guest_of, lease_key, request_key = lib.names.guest_of, lib.names.lease_key, lib.names.request_key
 local entry_of, expect_end = lib.permits.entry_of, lib.permits.expect_end
+local shares = lib.shares.shares
 local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
@@ -991,6 +1110,7 @@ local function set_permits(object, holder, permits, before)
   end
   object.extra = object.extra + permits - before
   object.has_new_parts = true
+  shares.add(object, holder, permits - before)
   set(object, 'extra', text(object.extra))
 end
 local function is_cancelled(request)
@@ -1002,17 +1122,22 @@ local function add_lease(object, holder, moment)
   end
   object.count = object.count and object.count + 1
   object.ends = object.ends and math.min(object.ends, moment)
+  shares.add(object, holder, 1)
+  if guest_of(holder) then
+    set(object, 'shared', '1')
+  end
   note_span(object, moment)
   expect_end(object, moment)
   return true
 end
 local function owner_fields(ask, claimed)
   local fields = claimed and {'claim', '1'} or {}
+  local pod, uid = pod_fields(ask.holder)
   if ask.pod ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'pod', ask.pod
+    fields[#fields + 1], fields[#fields + 2] = pod, ask.pod
   end
   if ask.uid ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'uid', ask.uid
+    fields[#fields + 1], fields[#fields + 2] = uid, ask.uid
   end
   if ask.node ~= '' then
     fields[#fields + 1], fields[#fields + 2] = 'node', ask.node
@@ -1059,6 +1184,7 @@ lib.leases = {add_lease=add_lease, describe_lease=describe_lease, grant=grant, i
   ttl_for=ttl_for}
 end
 do
+local is_uninvited = lib.guests.is_uninvited
 local record, wake = lib.journal.record, lib.journal.wake
 local is_parked, lease_key, request_key, wake_key = lib.names.is_parked, lib.names.lease_key,
   lib.names.request_key, lib.names.wake_key
@@ -1073,14 +1199,14 @@ local function order_of(request)
 end
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves')
+    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid')
   if not r[1] then
     return nil
   end
   local request = {
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
-    aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[8], uid = r[9], node = r[10], look = tonumber(r[11]),
-    moves = tonumber(r[12]),
+    aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
+    look = tonumber(r[11]), moves = tonumber(r[12]),
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -1150,7 +1276,7 @@ local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
   local is_known = request and mentions(request, object)
-  if is_known and not is_dead(object, id) then
+  if is_known and not is_dead(object, id) and not is_uninvited(holder) then
     return request
   end
   skip(object, holder)
@@ -1186,6 +1312,87 @@ end
 lib.requests = {confirm=confirm, forget_waiter=forget_waiter, gone_from=gone_from, invite_back=invite_back,
   leave_queue=leave_queue, order_of=order_of, promote=promote, read_request=read_request,
   request_of=request_of}
+end
+do
+local set = lib.journal.set
+local namespace_of = lib.names.namespace_of
+local head_of, terms_of = lib.permits.head_of, lib.permits.terms_of
+local request_of = lib.requests.request_of
+local shares = lib.shares.shares
+local BACKFILL_SCAN = 128
+local function is_blocked(object, namespace, passed)
+  return (passed[namespace] or 0) >= BACKFILL_SCAN or shares.of(object, namespace) >= object.cap
+end
+local function are_all_blocked(object, passed)
+  for namespace in string.gmatch(object.queued or '', '%S+') do
+    if not is_blocked(object, namespace, passed) then
+      return false
+    end
+  end
+  return object.queued and true
+end
+local function next_holder(object, rank, passed)
+  if not object.cap then
+    return rank == 0 and head_of(object) or rank > 0 and call('ZRANGE', object.queue, rank, rank)[1], rank
+  elseif not head_of(object) or are_all_blocked(object, passed) then
+    return nil
+  end
+  local seen, words, is_whole = {}, '', rank == 0
+  while may_go_on() do
+    local page = members(object.queue, rank, PAGE)
+    for i, holder in ipairs(page) do
+      local namespace = namespace_of(holder)
+      if not seen[namespace] then
+        if not is_blocked(object, namespace, passed) then
+          return holder, rank + i - 1
+        end
+        seen[namespace], words = true, words .. namespace .. ' '
+      end
+    end
+    if #page < PAGE then
+      if is_whole then
+        object.queued = words
+        set(object, 'queued', words)
+      end
+      break
+    end
+    rank = rank + PAGE
+  end
+  return nil
+end
+local function permits_of(request, object)
+  for _, item in ipairs(request.items) do
+    if item.id == object.id then
+      return item.permits
+    end
+  end
+end
+local function next_contender(object, rank, passed)
+  while may_go_on() do
+    local holder, at = next_holder(object, rank, passed)
+    if not holder then
+      break
+    end
+    local request = request_of(object, holder)
+    if request and shares.allow(object, holder, permits_of(request, object)) then
+      return request, at
+    elseif request then
+      local namespace = namespace_of(holder)
+      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW
+      passed[namespace] = may_pass and (passed[namespace] or 0) + 1 or BACKFILL_SCAN
+      rank = at + 1
+    end
+  end
+  return nil
+end
+local function has_contender(object, holder)
+  if not object.cap or not head_of(object) then
+    return head_of(object)
+  end
+  local passed = {}
+  return next_contender(object, 0, passed) or passed[namespace_of(holder)] or STEPS < 0
+end
+lib.contenders = {BACKFILL_SCAN=BACKFILL_SCAN, has_contender=has_contender, next_contender=next_contender}
 end
 do
 local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
@@ -1293,13 +1500,14 @@ lib.claims = {call_guard=call_guard, check_grants=check_grants, note_offer=note_
   stand_guard=stand_guard, test_next=test_next}
 end
 do
-local record, wake = lib.journal.record, lib.journal.wake
-local request_key = lib.names.request_key
-local entry_of, expect_end, fits, head_of, object_named, terms_of = lib.permits.entry_of,
-  lib.permits.expect_end, lib.permits.fits, lib.permits.head_of, lib.permits.object_named,
+local next_contender = lib.contenders.next_contender
+local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
+local guest_of, namespace_of, request_key = lib.names.guest_of, lib.names.namespace_of, lib.names.request_key
+local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib.permits.entry_of,
+  lib.permits.expect_end, lib.permits.fits, lib.permits.is_too_large, lib.permits.object_named,
   lib.permits.terms_of
-local leave_queue, order_of, promote, request_of = lib.requests.leave_queue, lib.requests.order_of,
-  lib.requests.promote, lib.requests.request_of
+local leave_queue, order_of, promote = lib.requests.leave_queue, lib.requests.order_of, lib.requests.promote
+local shares = lib.shares.shares
 local function narrowest_first(request)
   local items = {}
   for i, item in ipairs(request.items) do
@@ -1336,6 +1544,10 @@ local function enter_queue(object, request, permits)
   object.head = nil
   object.promoted = object.promoted and request.aged > NOW
   mark_waiter(object, request)
+  shares.note_waiter(object, holder)
+  if object.epoch and guest_of(holder) then
+    set(object, 'shared', '1')
+  end
   record(object, 'queued', request.holder, '', text(permits), 'seq=' .. text(request.seq) .. ' priority=' ..
     text(request.priority))
 end
@@ -1343,25 +1555,24 @@ local function has_turn(object, request)
   if object.waiters > 0 then
     promote(object)
   end
-  while may_go_on() do
-    local holder = head_of(object)
-    if not holder or holder == entry_of(object, request) then
-      return true
-    end
-    local first = request_of(object, holder)
-    if first then
-      return tonumber(order_of(request)) < tonumber(order_of(first))
-        or terms_of(object).policy == 'Backfill' and first.aged > NOW
-    end
+  local passed = {}
+  local first = next_contender(object, 0, passed)
+  if passed[namespace_of(request.holder)] and not (first and first.id == request.id) then
+    return false -- a larger request of its namespace waits for the cap
+  elseif not first or entry_of(object, first) == entry_of(object, request) then
+    return STEPS >= 0
   end
-  return false
+  return tonumber(order_of(request)) < tonumber(order_of(first))
+    or terms_of(object).policy == 'Backfill' and first.aged > NOW
 end
 local function places_for(request, at)
   local places = {}
   for i, item in ipairs(narrowest_first(request)) do
     places[i] = item
-    if not fits(item.object, item.permits) or (item.object ~= at and not has_turn(item.object, request)) then
-      return (request.moves or 0) >= #request.items and places or {item}
+    local object = item.object
+    if not fits(object, request.holder, item.permits) or (object ~= at and not has_turn(object, request)) then
+      local keeps_turns = (request.moves or 0) >= #request.items and shares.allow(object, request.holder, item.permits)
+      return keeps_turns and places or {item}
     end
   end
   return {}
@@ -1369,7 +1580,7 @@ end
 local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if not object.epoch or object.done or (object.permits > 0 and item.permits > object.permits) then
+    if not object.epoch or object.done or is_too_large(object, item.permits) then
       return object
     end
     local holder = entry_of(object, request)
@@ -1407,7 +1618,7 @@ local function move(request, places, cause)
 end
 local function settle(request, at)
   if #request.items == 1 then
-    return fits(at, request.items[1].permits), false
+    return fits(at, request.holder, request.items[1].permits), false
   end
   local stuck = sticking_point(request)
   if stuck then
@@ -1423,16 +1634,15 @@ lib.places = {enter_queue=enter_queue, is_placed=is_placed, mark_waiter=mark_wai
 end
 do
 local check_grants, note_offer = lib.claims.check_grants, lib.claims.note_offer
+local BACKFILL_SCAN, next_contender = lib.contenders.BACKFILL_SCAN, lib.contenders.next_contender
 local set, wake = lib.journal.set, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
 local grant, moment_after, ttl_for = lib.leases.grant, lib.leases.moment_after, lib.leases.ttl_for
 local is_parked, request_key, wake_key = lib.names.is_parked, lib.names.request_key, lib.names.wake_key
-local entry_of, head_of, in_use, object_named, terms_of = lib.permits.entry_of, lib.permits.head_of,
-  lib.permits.in_use, lib.permits.object_named, lib.permits.terms_of
+local entry_of, in_use, object_named, terms_of = lib.permits.entry_of, lib.permits.in_use,
+  lib.permits.object_named, lib.permits.terms_of
 local mark_waiter, settle = lib.places.mark_waiter, lib.places.settle
-local leave_queue, promote, request_of = lib.requests.leave_queue, lib.requests.promote,
-  lib.requests.request_of
-local BACKFILL_SCAN = 128
+local leave_queue, promote = lib.requests.leave_queue, lib.requests.promote
 local function count_wait(object, request)
   local terms = terms_of(object)
   local waited = math.max(0, NOW - request.since)
@@ -1474,28 +1684,22 @@ local function admit(request)
   end
 end
 local function serve_queue(object)
-  local rank, progress = 0, false
-  while in_use(object) < object.permits and rank < BACKFILL_SCAN and may_go_on() do
-    local holder = head_of(object)
-    if rank > 0 then
-      holder = call('ZRANGE', object.queue, rank, rank)[1]
-    end
-    if not holder then
+  local rank, passed, bypassed, progress = 0, {}, 0, false
+  while in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
+    local request, at = next_contender(object, rank, passed)
+    if not request then
       break
     end
-    local request = request_of(object, holder)
-    if request then
-      local can_go, has_moved = settle(request, object)
-      if can_go then
-        admit(request)
-        rank, progress = 0, true
-      elseif has_moved then
-        progress = true
-      elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then
-        rank = rank + 1
-      else
-        break
-      end
+    local can_go, has_moved = settle(request, object)
+    if can_go then
+      admit(request)
+      rank, passed, bypassed, progress = 0, {}, 0, true
+    elseif has_moved then
+      rank, progress = at, true
+    elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then
+      rank, bypassed = at + 1, bypassed + 1
+    else
+      break
     end
   end
   return progress
@@ -1620,11 +1824,12 @@ local record, save, wake = lib.journal.record, lib.journal.save, lib.journal.wak
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
 local lease_key = lib.names.lease_key
-local drop_lease, entry_of, object_named, object_of_key = lib.permits.drop_lease, lib.permits.entry_of,
-  lib.permits.object_named, lib.permits.object_of_key
+local drop_lease, entry_of, is_too_large, object_named, object_of_key = lib.permits.drop_lease,
+  lib.permits.entry_of, lib.permits.is_too_large, lib.permits.object_named, lib.permits.object_of_key
 local leave_queue, order_of, read_request, request_of = lib.requests.leave_queue, lib.requests.order_of,
   lib.requests.read_request, lib.requests.request_of
 local next_epoch, recall, remember = lib.retries.next_epoch, lib.retries.recall, lib.retries.remember
+local shares = lib.shares.shares
 local lifecycle = {}
 do
   local BATCH = 500
@@ -1711,6 +1916,7 @@ do
     call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',
       text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
     object.fields = {}
+    shares.forget(object)
     object.changed = true
     if object.keyed and not object.parent and not former then
       keys.end_all(object)
@@ -1751,9 +1957,9 @@ do
       return true
     end
     for _, item in ipairs(request and request.items or {}) do
-      if item.id == object.id and object.permits > 0 and item.permits > object.permits then
+      if item.id == object.id and is_too_large(object, item.permits) then
         for _, other in ipairs(request.items) do
-          leave_queue(object_named(other.id), holder)
+          leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
         end
         record(object, 'ejected', holder, '', text(item.permits), '')
         wake(request.id, 'look')
@@ -1775,9 +1981,9 @@ do
         and members(object.queue, kept, BATCH) or {}
     until #holders == 0
   end
-  function lifecycle.window_argument(i)
-    local window = whole(i, 'window', 0)
-    return window > 0 and text(window) or nil
+  function lifecycle.optional(i, name)
+    local number = whole(i, name, 0)
+    return number > 0 and text(number) or nil
   end
   function lifecycle.write_spec(object, spec)
     local fields = {}
@@ -1787,9 +1993,14 @@ do
     call('HSET', object.meta, unpack(fields))
     object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
     object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
+    if object.cap and not spec.cap then
+      call('HDEL', object.meta, 'cap')
+    end
+    object.cap = tonumber(spec.cap or '')
+    shares.forget(object)
     eject_all(object)
   end
-  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window'}
+  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap'}
   lifecycle.update = lifecycle.write_spec
   function lifecycle.create(object, spec)
     lifecycle.begin_epoch(object)
@@ -1945,6 +2156,7 @@ end)
 end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
+local read_pod = lib.guests.read_pod
 local record = lib.journal.record
 local lease_key = lib.names.lease_key
 local object_of_key, return_lease = lib.permits.object_of_key, lib.permits.return_lease
@@ -1952,9 +2164,10 @@ local forget_waiter = lib.requests.forget_waiter
 operation('permit_reclaim', FREES, function()
   local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
   local object = object_of_key()
-  local t = call('HMGET', lease_key(object, holder), 'token', 'uid')
+  local current = call('HGET', lease_key(object, holder), 'token')
+  local _, owner = read_pod(lease_key(object, holder))
   local code = 'not-held'
-  if not object.window and t[1] == token and (t[2] or '') == uid and return_lease(object, holder) then
+  if not object.window and current == token and (owner or '') == uid and return_lease(object, holder) then
     record(object, 'reclaimed', holder, token, '', uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended')
     if not call('ZSCORE', object.queue, holder) then
       forget_waiter(object, holder)
@@ -1989,6 +2202,8 @@ local lease_key = lib.names.lease_key
 local object_for = lib.permit_lifecycle.object_for
 local in_use = lib.permits.in_use
 local request_of = lib.requests.request_of
+local shares = lib.shares.shares
+local NAMESPACES = 100
 local function append(reply, values)
   for _, value in ipairs(values) do
     reply[#reply + 1] = value
@@ -1999,7 +2214,8 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim'))
+      'node', 'claim', 'guestpod', 'guestuid'))
+    t[5], t[6] = t[9] or t[5], t[10] or t[6]
     append(reply, {rows[i], rows[i + 1]})
     for field = 1, 8 do
       reply[#reply + 1] = t[field] or ''
@@ -2019,6 +2235,27 @@ local function waiters_of(object, limit)
   end
   return list
 end
+local function append_namespaces(reply, object)
+  local used, waiting, names = {}, {}, {}
+  if object.cap or call('HGET', object.meta, 'shared') then
+    local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
+    used = object.shares or shares.count(object.leases, is_weighted and object.weights)
+    waiting = shares.count(object.queue)
+  end
+  for name in pairs(used) do
+    names[#names + 1] = name
+  end
+  for name in pairs(waiting) do
+    names[#names + 1] = not used[name] and name or nil
+  end
+  table.sort(names, function(one, other)
+    return (used[one] or 0) > (used[other] or 0) or used[one] == used[other] and one < other
+  end)
+  reply[#reply + 1] = math.min(#names, NAMESPACES)
+  for i = 1, math.min(#names, NAMESPACES) do
+    append(reply, {names[i], used[names[i]] or 0, waiting[names[i]] or 0})
+  end
+end
 operation('permit_read', FREES, function()
   local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -2037,6 +2274,7 @@ operation('permit_read', FREES, function()
   append_holders(reply, object, object.window and 0 or holders_limit)
   reply[#reply + 1] = #waiters / 6
   append(reply, waiters)
+  append_namespaces(reply, object)
   local is_once = string.sub(object.id, 1, 5) == 'once/'
   reply[#reply + 1] = is_once and listening(object.meta) or 0
   append_listeners(reply, object.meta, is_once and waiters_limit or 0)
@@ -2102,12 +2340,14 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
+local has_contender = lib.contenders.has_contender
+local pod_fields, read_pod = lib.guests.pod_fields, lib.guests.read_pod
 local record = lib.journal.record
 local moment_for, set_expiry, set_permits, ttl_for = lib.leases.moment_for, lib.leases.set_expiry,
   lib.leases.set_permits, lib.leases.ttl_for
 local alive_key, is_parked, lease_key = lib.names.alive_key, lib.names.is_parked, lib.names.lease_key
-local end_lease, entry_of, fits, head_of = lib.permits.end_lease, lib.permits.entry_of, lib.permits.fits,
-  lib.permits.head_of
+local end_lease, entry_of, fits, is_too_large = lib.permits.end_lease, lib.permits.entry_of, lib.permits.fits,
+  lib.permits.is_too_large
 local confirm = lib.requests.confirm
 local function first_item(ask, test)
   for _, item in ipairs(ask.items) do
@@ -2127,9 +2367,10 @@ local function lease_of(ask, item)
   if not ends then
     return nil
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'permits', 'claim', 'request', 'pod', 'uid')
+  local t = call('HMGET', lease_key(object, holder), 'token', 'permits', 'claim', 'request')
   if t[1] and score_of(ends) > NOW then
-    return {token = t[1], permits = tonumber(t[2]), claimed = t[3], request = t[4], pod = t[5], uid = t[6]}
+    local pod, uid = read_pod(lease_key(object, holder))
+    return {token = t[1], permits = tonumber(t[2]), claimed = t[3], request = t[4], pod = pod, uid = uid}
   end
   end_lease(object, holder, ends)
   return nil
@@ -2138,13 +2379,13 @@ local function is_of_predecessor(ask, lease)
   return lease and lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
     and call('PTTL', alive_key(lease.uid)) > 0
 end
-local function objection(item)
+local function objection(ask, item)
   local object, more = item.object, item.permits - item.lease.permits
   if more ~= 0 and is_fixed(object) then
     return 'fixed'
-  elseif more > 0 and object.permits > 0 and item.permits > object.permits then
+  elseif more > 0 and is_too_large(object, item.permits) then
     return 'impossible'
-  elseif more > 0 and (head_of(object) or not fits(object, more)) then
+  elseif more > 0 and (has_contender(object, ask.holder) or not fits(object, ask.holder, more)) then
     return 'refused'
   end
   return nil
@@ -2163,7 +2404,8 @@ local function keep_one(ask, item)
     confirm(object, holder, call('HGET', object.waiting, holder))
   end
   if ask.uid ~= '' then -- this may be a later pod of the same name; the lease must not end with the earlier one
-    call('HSET', twin, 'pod', ask.pod, 'uid', ask.uid, 'node', ask.node)
+    local pod, uid = pod_fields(ask.holder)
+    call('HSET', twin, pod, ask.pod, uid, ask.uid, 'node', ask.node)
   end
   if lease.request ~= ask.id then
     call('HSET', twin, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
@@ -2176,7 +2418,7 @@ local function keep_one(ask, item)
 end
 local function keep_all(ask)
   for _, item in ipairs(ask.items) do
-    local code = objection(item)
+    local code = objection(ask, item)
     if code then
       return code, item.object
     end
@@ -2190,6 +2432,7 @@ lib.holding = {first_item=first_item, is_of_predecessor=is_of_predecessor, keep_
   lease_of=lease_of}
 end
 do
+local pod_fields = lib.guests.pod_fields
 local note_awaited, record, wake = lib.journal.note_awaited, lib.journal.record, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib.names.is_parked, lib.names.lease_key,
@@ -2262,9 +2505,10 @@ local function keep_request(ask)
         call('PEXPIRE', sequence_key(), WAITER_TTL)
       end
     end
+    local pod, uid = pod_fields(ask.holder)
     call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
-      'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', ask.pod,
-      'uid', ask.uid, 'node', ask.node)
+      'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
+      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node)
     known = ask
   else
     local probe = call('HGET', key, 'probe')
@@ -2312,9 +2556,11 @@ lib.enqueue = {await_creation=await_creation, challenge=challenge, join_queues=j
 end
 do
 local stand_guard = lib.claims.stand_guard
+local has_contender = lib.contenders.has_contender
 local challenge, join_queues, keep_request, use_reservation = lib.enqueue.challenge, lib.enqueue.join_queues,
   lib.enqueue.keep_request, lib.enqueue.use_reservation
 local finish, look_again, note_look = lib.finish.finish, lib.finish.look_again, lib.finish.note_look
+local is_uninvited = lib.guests.is_uninvited
 local first_item, is_of_predecessor, keep_all, lease_of = lib.holding.first_item,
   lib.holding.is_of_predecessor, lib.holding.keep_all, lib.holding.lease_of
 local announce, record = lib.journal.announce, lib.journal.record
@@ -2322,15 +2568,16 @@ local key_lists = lib.key_lists.key_lists
 local MAKES, keys = lib.keys.MAKES, lib.keys.keys
 local add_lease, describe_lease, grant, is_cancelled, moment_for = lib.leases.add_lease,
   lib.leases.describe_lease, lib.leases.grant, lib.leases.is_cancelled, lib.leases.moment_for
-local is_parked = lib.names.is_parked
+local is_parked, namespace_of = lib.names.is_parked, lib.names.namespace_of
 local lifecycle = lib.permit_lifecycle.lifecycle
-local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, object_named, object_of_key =
+local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named =
   lib.permits.STARTED, lib.permits.check_count, lib.permits.conclude, lib.permits.entry_of, lib.permits.fits,
-  lib.permits.head_of, lib.permits.in_use, lib.permits.object_named, lib.permits.object_of_key
-local return_lease = lib.permits.return_lease
+  lib.permits.head_of, lib.permits.in_use, lib.permits.is_too_large, lib.permits.object_named
+local object_of_key, return_lease = lib.permits.object_of_key, lib.permits.return_lease
 local stands_in = lib.places.stands_in
 local forget_waiter, leave_queue, read_request = lib.requests.forget_waiter, lib.requests.leave_queue,
   lib.requests.read_request
+local shares = lib.shares.shares
 local serve = lib.turns.serve
 local function read_arguments()
   check_count((#ARGV - 7) / 2)
@@ -2358,8 +2605,8 @@ local function would_never_end(asked, object)
 end
 local function grant_at_once(asked)
   local permits, object = asked.items[1].permits, asked.items[1].object
-  if not object.epoch or object.waiters > 0 or permits > object.permits - in_use(object)
-    or object.done or would_never_end(asked, object) or is_parked(asked.id) or is_cancelled(asked.id) then
+  if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
+    or is_parked(asked.id) or is_cancelled(asked.id) or is_uninvited(asked.holder) then
     return nil
   end
   local moment = moment_for(asked, object)
@@ -2386,7 +2633,7 @@ local function awaited_by(asked)
   for _, item in ipairs(asked.items) do
     local object = item.object
     if stands_in(object, asked) then
-      if not fits(object, item.permits) or head_of(object) ~= entry_of(object, asked) then
+      if not fits(object, asked.holder, item.permits) or head_of(object) ~= entry_of(object, asked) then
         return object
       end
       found = object
@@ -2479,6 +2726,8 @@ local function decide(asked)
   local code, decisive, next_change = continue(asked)
   if code then
     return code, decisive, next_change
+  elseif is_uninvited(asked.holder) then
+    return 'uninvited'
   end
   local absent = first_item(asked, function(item) return not item.object.epoch end)
   if absent then
@@ -2487,14 +2736,12 @@ local function decide(asked)
       return 'absent', absent
     end
   end
-  local small = first_item(asked, function(item)
-    return item.object.permits > 0 and item.permits > item.object.permits
-  end)
+  local small = first_item(asked, function(item) return is_too_large(item.object, item.permits) end)
   if small then
     return 'impossible', small
   end
-  local busy = absent or first_item(asked, function(item) return not fits(item.object, item.permits) end)
-    or first_item(asked, function(item) return head_of(item.object) end)
+  local busy = absent or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
+    or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
   if not busy and not is_parked(asked.id) then
     return grant_now(asked)
   elseif asked.mode == 'try' then
@@ -2504,7 +2751,8 @@ local function decide(asked)
   return wait_in_line(asked)
 end
 local function room_at(object, permits)
-  local lacking = in_use(object) + math.min(permits + call('ZCARD', object.queue), object.permits) - object.permits
+  local waiters = object.cap and 0 or call('ZCARD', object.queue)
+  local lacking = in_use(object) + math.min(permits + waiters, object.permits) - object.permits
   local rank = lacking - 1
   if object.extra > 0 then
     rank = math.max(0, rank - object.extra) -- the earliest that it can be, if the first starts tell no more
@@ -2519,11 +2767,23 @@ local function room_at(object, permits)
   local last = rank >= 0 and call('ZRANGE', object.leases, text(rank), text(rank), 'WITHSCORES')[2]
   return last and score_of(last) or NOW
 end
+local function share_at(object, namespace, permits)
+  local lacking, moment = shares.of(object, namespace) + permits - object.cap, NOW
+  local rows = lacking > 0 and members(object.leases, 0, LONGEST_ARGS, 'WITHSCORES') or {}
+  for i = 1, #rows, 2 do
+    if lacking > 0 and namespace_of(rows[i]) == namespace then
+      lacking, moment = lacking - tonumber(call('HGET', object.weights, rows[i]) or 1), score_of(rows[i + 1])
+    end
+  end
+  return moment
+end
 local function retry_after(asked)
   local moment = NOW
   for _, item in ipairs(asked.items) do
-    if item.object.window and item.object.permits > 0 then
-      moment = math.max(moment, room_at(item.object, item.permits))
+    local object = item.object
+    if object.window and object.permits > 0 then
+      local shared = object.cap and share_at(object, namespace_of(asked.holder), item.permits) or NOW
+      moment = math.max(moment, shared, room_at(object, item.permits))
     end
   end
   return moment > NOW and until_moment(moment) or nil
@@ -2559,10 +2819,14 @@ operation('permit_acquire', GROWS, function()
   if code == 'queued' and not object.epoch then
     code = 'absent'
   end
-  return {
+  reply = {
     code, next_change, object.id, rank + 1, call('ZCARD', object.queue), in_use(object), object.permits, text(NOW),
     code == 'refused' and retry_after(asked) or nil,
   }
+  if object.cap then
+    reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
+  end
+  return reply
 end)
 end
 do
@@ -2668,7 +2932,7 @@ local function changes_kind(object, spec)
   return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
 end
 local function differs(object, spec)
-  if changes_kind(object, spec) then
+  if changes_kind(object, spec) or object.cap and not spec.cap then
     return true
   end
   for field, value in pairs(spec) do
@@ -2722,7 +2986,7 @@ operation('permit_define', GROWS, function()
   local spec = {
     labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
     bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7),
-    window = lifecycle.window_argument(8),
+    window = lifecycle.optional(8, 'window'), cap = lifecycle.optional(9, 'cap'),
   }
   local object = object_of_key()
   local code, owner = define(object, ARGV[1], spec)
@@ -2812,6 +3076,7 @@ end)
 end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
+local pod_fields = lib.guests.pod_fields
 local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
 local keys = lib.keys.keys
 local add_lease, moment_after, set_permits = lib.leases.add_lease, lib.leases.moment_after,
@@ -2828,12 +3093,12 @@ local function read_arguments()
     spec = {
       owner = ARGV[1], labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)),
       policy = ARGV[5], bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7),
-      window = lifecycle.window_argument(8),
+      window = lifecycle.optional(8, 'window'), cap = lifecycle.optional(9, 'cap'),
     },
-    epoch = text(whole(10, 'epoch', 0)), created = text(whole(11, 'created', 0)), done = whole(12, 'done', 0),
-    executor = ARGV[13], result = ARGV[14], pause = whole(15, 'pause', 0), leases = {},
+    epoch = text(whole(11, 'epoch', 0)), created = text(whole(12, 'created', 0)), done = whole(13, 'done', 0),
+    executor = ARGV[14], result = ARGV[15], pause = whole(16, 'pause', 0), leases = {},
   }
-  for i = 16, #ARGV, ROW do
+  for i = 17, #ARGV, ROW do
     lost.leases[#lost.leases + 1] = {
       holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
       since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
@@ -2859,9 +3124,10 @@ local function bring_back(object, lease)
   if lease.permits ~= 1 then
     set_permits(object, lease.holder, lease.permits, 1)
   end
+  local pod, uid = pod_fields(lease.holder)
   call('UNLINK', twin)
   call('HSET', twin, 'token', text(lease.token), 'permits', text(lease.permits), 'since', text(lease.since), 'ttl',
-    text(lease.ttl), 'request', '', 'pod', lease.pod, 'uid', lease.uid, 'node', lease.node)
+    text(lease.ttl), 'request', '', pod, lease.pod, uid, lease.uid, 'node', lease.node)
   if moment ~= math.huge then
     call('PEXPIREAT', twin, text(moment))
   end
@@ -2877,7 +3143,7 @@ local function revive(object, lost)
   lifecycle.begin_epoch(object)
   lifecycle.end_ttls(object)
   object.epoch = lost.epoch
-  keys.list_restored(object, lost.spec, ARGV[9])
+  keys.list_restored(object, lost.spec, ARGV[10])
   lifecycle.write_spec(object, lost.spec)
   call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
   local pause = math.max(lost.pause, object.keyed and object.window or 0)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import TYPE_CHECKING, Any, Self
 
 from redis.exceptions import RedisError, ResponseError
 
@@ -14,6 +14,7 @@ from konductor_core.drivers.failures import is_unsupported
 from konductor_core.drivers.fleet import Fleet
 from konductor_core.errors import KonductorError
 from konductor_core.storage import acl
+from konductor_core.values.guests import USER_PREFIX
 
 if TYPE_CHECKING:
     from konductor_core.settings.config import Settings
@@ -22,8 +23,6 @@ __all__ = ["NoRights", "RedisUsers", "namespace_of", "user_of"]
 
 log = logging.getLogger(__name__)
 
-PREFIX: Final = "konductor-"
-
 
 class NoRights(KonductorError):  # noqa: N818 - reads best
     """Redis does not let the controller create users."""
@@ -31,12 +30,12 @@ class NoRights(KonductorError):  # noqa: N818 - reads best
 
 def user_of(namespace: str) -> str:
     """Return the name of a namespace's Redis user."""
-    return PREFIX + namespace
+    return USER_PREFIX + namespace
 
 
 def namespace_of(user: str) -> str:
     """Return the namespace of a Redis user, or nothing for one that is of none."""
-    return user.removeprefix(PREFIX) if user.startswith(PREFIX) else ""
+    return user.removeprefix(USER_PREFIX) if user.startswith(USER_PREFIX) else ""
 
 
 class RedisUsers:

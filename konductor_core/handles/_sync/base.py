@@ -47,8 +47,8 @@ class Handle:
         """The keys to use once it is known if the object is keyed, for a client with a run."""
 
     def __repr__(self) -> str:
-        keys = self._keys
-        return f"<{type(self).__name__} {keys.id} in namespace {keys.namespace}, holder {self._caller.holder_here()}>"
+        keys, holder = self._keys, self._caller.holder_in(self._keys.namespace)
+        return f"<{type(self).__name__} {keys.id} in namespace {keys.namespace}, holder {holder}>"
 
     @property
     def name(self) -> str:

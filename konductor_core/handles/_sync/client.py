@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from copy import copy
 from typing import TYPE_CHECKING, Self, TypeVar, cast
 
 from konductor_core import flows
@@ -81,6 +82,12 @@ class Konductor:
     def namespace(self) -> str:
         """The namespace of the objects."""
         return self.settings.namespace
+
+    def in_namespace(self, namespace: str) -> Self:
+        """Return a client for another namespace, such as a shared one. Both use the same connections."""
+        other = copy(self)
+        other.settings = self.settings._replace(namespace=check_namespace(namespace))
+        return other
 
     def _handle(self, handle: type[H], name: str, key: str | int | None) -> H:
         return handle(self.driver, self._caller, self._keys(handle.kind, check_name(name), key))

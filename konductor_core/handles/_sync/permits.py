@@ -130,6 +130,13 @@ class PermitHandle(Handle):
             claims=self._claims and not early and confirms_itself(renewing=renew),
         )
 
+    def holder_name(self, name: str | None = None) -> str:
+        """Return the name under which the object lists a holder, by default this pod or process.
+
+        In a pod of another namespace, it begins with that: `@team-a/load-x7k2p`.
+        """
+        return self._caller.holder_in(self._keys.namespace, name)
+
     def adopt(
         self,
         holder: str,
@@ -159,12 +166,12 @@ class PermitHandle(Handle):
     def renew(self, holder: str | None = None, token: int | None = None, ttl: Duration | None = None) -> Lease:
         """Renew a lease. A `ttl` of None keeps its TTL. Raises `LeaseLost`, `NotFound`."""
         ttl_ms = None if ttl is None else self._caller.ttl_ms(ttl)
-        flow = partial(flows.permits.renew, holder=self._caller.holder_here(holder), token=token, ttl_ms=ttl_ms)
+        flow = partial(flows.permits.renew, holder=self.holder_name(holder), token=token, ttl_ms=ttl_ms)
         return Lease(self._driver, self._run(flow))
 
     def release(self, holder: str | None = None, token: int | None = None) -> Released:
         """Release the holder's lease, and return whether it was held, expired or not held. Raises `NotFound`."""
-        flow = partial(flows.permits.release, holder=self._caller.holder_here(holder), token=token)
+        flow = partial(flows.permits.release, holder=self.holder_name(holder), token=token)
         return self._run(flow)
 
     def force_release(self, holder: str) -> Released:
@@ -216,6 +223,7 @@ class Semaphore(GuardedHandle):
         max_bypass: Duration | None = None,
         *,
         window: Duration | None = None,
+        max_per_namespace: int | None = None,
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
@@ -223,8 +231,9 @@ class Semaphore(GuardedHandle):
     ) -> Defined:
         """Create the semaphore, or update it.
 
-        With a `window`, it grants at most `permits` in any time of that length. A `keyed` one has a state for each key,
-        forgotten `key_ttl` after its last use. Raises `InvalidInput`, `Owned`.
+        With a `window`, it grants at most `permits` in any time of that length. No namespace uses more than
+        `max_per_namespace`. A `keyed` one has a state for each key, forgotten `key_ttl` after its last use. Raises
+        `InvalidInput`, `Owned`.
         """
         given: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
         if ttl is not None:
@@ -233,7 +242,7 @@ class Semaphore(GuardedHandle):
             given["max_bypass_ms"] = to_ms(max_bypass, what="max bypass")
         if window is not None:
             given["window_ms"] = to_ms(window, what="window")
-        return self.define_spec(models.SemaphoreSpec(**given), labels, owner)
+        return self.define_spec(models.SemaphoreSpec(max_per_namespace=max_per_namespace, **given), labels, owner)
 
     def define_spec(
         self, spec: SemaphoreSpec | Mapping[str, object], labels: Mapping[str, str] | None = None, owner: str = "cli"

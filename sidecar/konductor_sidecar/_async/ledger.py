@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from koncli.output.formats import message
 from konductor_core.errors import KonductorError, LeaseLost, NotFound, WouldBlock
 from konductor_core.flows import presence
 from konductor_core.flows.leases import ENDED, lost_detail
+from konductor_core.values.amounts import LEASED
 from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import ObjectRef
 from konductor_sidecar.async_limits import all_in_time, in_time
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
     from konductor_core.aio import AsyncKonductor
     from konductor_core.flows.permits import Released
+    from konductor_core.flows.steps import Flow
     from konductor_core.handles._async.permits import AsyncPermitHandle
     from konductor_core.handles.async_lease import AsyncLease
 
@@ -74,6 +76,8 @@ class AsyncLedger:
         wake: Callable[[], None],
     ) -> None:
         self.k = k
+        self.host = k
+        """The client for semaphores, leases and locks, which may be in a shared namespace."""
         self.volume = volume
         self.entries: list[AsyncHeld] = []
         self.wake = wake
@@ -83,12 +87,17 @@ class AsyncLedger:
         """True if `on_lost` stops the app, so that a lease that has outlasted an outage still counts as lost."""
         self._pod_uid = pod_uid
         self._on_lost = on_lost
-        self._shown_ms: int | None = None
+        self._shown_ms: dict[str, int] = {}
+        """When the keeper last showed that it runs, in each namespace where it has held a lease."""
+
+    def client_for(self, ref: ObjectRef) -> AsyncKonductor:
+        """Return the client of the namespace that an object is in."""
+        return self.host if ref.kind in LEASED else self.k
 
     def _handle(self, target: str) -> AsyncPermitHandle:
         """Return the library's handle for `semaphore/x`."""
         ref = ObjectRef.parse(target)
-        return cast("AsyncPermitHandle", getattr(self.k, ref.kind.lower())(ref.name, key=ref.key or None))
+        return cast("AsyncPermitHandle", getattr(self.client_for(ref), ref.kind.lower())(ref.name, key=ref.key or None))
 
     @property
     def held(self) -> list[AsyncHeld]:
@@ -204,10 +213,15 @@ class AsyncLedger:
 
     async def _show_presence(self) -> None:
         """Tell the controller that the pod still works, in case that it is deleted by force."""
-        if self._pod_uid and self.held and (self._shown_ms is None or boot_ms() - self._shown_ms >= PRESENCE_EVERY):
-            self._shown_ms = boot_ms()
-            with suppress(KonductorError, TimeoutError):
-                await in_time(CALL_TIMEOUT, partial(self.k.driver.run, presence.show(self.k.namespace, self._pod_uid)))
+        for namespace in {self.client_for(each.grant.ref).namespace for each in self.held if self._pod_uid}:
+            if namespace not in self._shown_ms or boot_ms() - self._shown_ms[namespace] >= PRESENCE_EVERY:
+                self._shown_ms[namespace] = boot_ms()
+                with suppress(KonductorError, TimeoutError):
+                    await in_time(CALL_TIMEOUT, partial(self.k.driver.run, presence.show(namespace, self._pod_uid)))
+
+    def _everywhere(self, flow: Callable[[str, str], Flow[object]]) -> list[partial[Any]]:
+        """Return a call of a flow for each namespace in which the keeper has shown that it runs."""
+        return [partial(self.k.driver.run, flow(namespace, self._pod_uid)) for namespace in self._shown_ms]
 
     async def _check_endless(self, held: AsyncHeld) -> None:
         if boot_ms() - held.checked_ms < HEARTBEAT:
@@ -295,14 +309,12 @@ class AsyncLedger:
 
         The kubelet stops the keeper after the app. Only in a pod that was deleted by force it stops both together.
         """
-        run, namespace, uid = self.k.driver.run, self.k.namespace, self._pod_uid
-        if self.held and self._shown_ms is not None:
+        if self.held and self._shown_ms:
             seconds -= GONE_TIMEOUT
-            with suppress(KonductorError, TimeoutError):
-                if await in_time(GONE_TIMEOUT, partial(run, presence.is_gone(namespace, uid))):
-                    message("the pod was deleted by force: the controller releases its leases when the app has ended")
-                    await all_in_time(seconds, [partial(run, presence.linger(namespace, uid))])
-                    return
+            if True in await all_in_time(GONE_TIMEOUT, self._everywhere(presence.is_gone)):
+                message("the pod was deleted by force: the controller releases its leases when the app has ended")
+                await all_in_time(seconds, self._everywhere(presence.linger))
+                return
         await self.release_all(seconds)
 
     async def release_all(self, seconds: float) -> None:
@@ -315,9 +327,7 @@ class AsyncLedger:
             *(partial(self._give_up, each) for each in left),
         ]
         reports = [partial(self._report, *each) for each in self._unreported]
-        if self._shown_ms is not None:
-            reports.append(partial(self.k.driver.run, presence.leave(self.k.namespace, self._pod_uid)))
-        outcomes = await all_in_time(seconds, [*releases, *reports])
+        outcomes = await all_in_time(seconds, [*releases, *reports, *self._everywhere(presence.leave)])
         for name, outcome in zip(names, outcomes, strict=False):  # those of the reports come last
             late = "could not be released (no answer in time); its TTL ends it"
             message(f"{name}: {late if isinstance(outcome, TimeoutError) else outcome}")

@@ -22,7 +22,7 @@ from konductor_sidecar.volume import Volume, root
 __all__ = ["keep"]
 
 
-async def keep(on_lost: str, *, loopback: bool, queues: bool) -> None:
+async def keep(on_lost: str, *, loopback: bool, queues: bool, namespace: str | None = None) -> None:
     """Do what `keeper.keep` does, and serve the API. Raises also if that cannot be served."""
     stop, calls = asyncio.Event(), asyncio.Event()
     _handle_signals(stop)
@@ -31,6 +31,7 @@ async def keep(on_lost: str, *, loopback: bool, queues: bool) -> None:
     async with AsyncKonductor(settings=Settings.load()) as k:
         k.driver.claims = False  # the API and the volume tell when a lease ends
         ledger = ApiLedger(k, volume, uid, partial(react, on_lost, uid), calls.set)
+        ledger.host = k.in_namespace(namespace or k.namespace)
         ledger.is_loss_final = on_lost == "signal"
         keeping = asyncio.create_task(_keep(ledger, calls, loopback=loopback, queues=queues))
         stopping = asyncio.create_task(stop.wait())

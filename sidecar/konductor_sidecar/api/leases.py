@@ -34,7 +34,8 @@ class Leases:
         self._ledger = ledger
         self._k = ledger.k
         self.verbs: dict[tuple[Kind, str], Verb] = {
-            **{(kind, ""): partial(status, ledger.k) for kind in (*LEASED, Kind.ONCE)},
+            **{(kind, ""): partial(status, ledger.host) for kind in LEASED},
+            (Kind.ONCE, ""): partial(status, ledger.k),
             **{(kind, "acquire"): self._acquire for kind in LEASED},
             **{(kind, "renew"): self._renew for kind in (*LEASED, Kind.ONCE)},
             **{(kind, "release"): self._release for kind in LEASED},
@@ -77,7 +78,7 @@ class Leases:
                 f"the lease of {held.grant.holder} on {held.grant.object} had already ended",
                 hint="others may have held it meanwhile: choose a longer ttl",
             )
-        return ref.to_dict() | {"holder": held.grant.holder, "outcome": str(outcome)}
+        return self._ref(held).to_dict() | {"holder": held.grant.holder, "outcome": str(outcome)}
 
     async def _complete(self, ref: ObjectRef, body: Body) -> Document:
         result = check_text(body.text("result") or "", "result")
@@ -116,7 +117,7 @@ class Leases:
 
         Raises `InvalidInput` if several match, `NotHolder` if none does.
         """
-        holder, token = body.text("holder"), body.whole("token")
+        holder, token = self._ledger.holder(ref.id, body.text("holder")), body.whole("token")
         found = [
             each
             for each in self._ledger.held
@@ -129,10 +130,13 @@ class Leases:
             raise NotHolder(f"this pod has no such lease of {ref.id}", hint="GET /v1/held shows its leases")
         return found[0]
 
+    def _ref(self, held: AsyncHeld) -> ObjectRef:
+        return held.grant.ref._replace(namespace=self._ledger.client_for(held.grant.ref).namespace)
+
     def _describe(self, held: AsyncHeld) -> Document:
         """Return the fields of a lease in replies."""
         lease, grant = held.lease, held.grant
-        ref = grant.ref._replace(namespace=self._k.namespace)
+        ref = self._ref(held)
         document: Document = {**ref.to_dict(), "holder": grant.holder}
         if ref.kind is Kind.SEMAPHORE:
             document["permits"] = grant.permits

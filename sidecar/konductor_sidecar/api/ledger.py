@@ -24,7 +24,7 @@ class ApiLedger(AsyncLedger):
 
     async def acquire(self, target: str, permits: int, *, holder: str | None, renew: bool, **ask: Any) -> AsyncHeld:  # noqa: ANN401 - as the library takes them
         """Acquire permits of `semaphore/x` for a container of the pod that calls the API."""
-        known = self.find(target, holder)
+        known = self.find(target, self.holder(target, holder))
         held = AsyncHeld(renewing=renew and known is None)
         note_lost = partial(self._note_lost, held)
         lease = await self._handle(target).take(permits, holder=holder, renew=held.renewing, on_lost=note_lost, **ask)
@@ -38,6 +38,10 @@ class ApiLedger(AsyncLedger):
         self.save()
         self.wake()
         return known
+
+    def holder(self, target: str, name: str | None) -> str | None:
+        """Return the name under which `semaphore/x` lists a holder, if one is named."""
+        return None if name is None else self._handle(target).holder_name(name)
 
     def find(self, target: str, holder: str | None) -> AsyncHeld | None:
         """Return the lease of a holder on `semaphore/x`, or None if it has none."""

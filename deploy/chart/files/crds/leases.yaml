@@ -163,6 +163,9 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     uid:
                       description: The uid of the pod.
                       type: string
@@ -209,37 +212,57 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              counters: &id011
+              namespaces: &id011
+                description: Use and waits by namespace, if it is shared or has maxPerNamespace.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    namespace:
+                      description: The namespace.
+                      type: string
+                    inUse:
+                      description: Its permits of a semaphore, or its holders of a lock.
+                      type: integer
+                      format: int64
+                    waiting:
+                      description: The number of its queued requests.
+                      type: integer
+                      format: int64
+              counters: &id012
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              renewals: &id012
+              renewals: &id013
                 description: The number of renewals.
                 type: integer
                 format: int64
-              transitions: &id013
+              transitions: &id014
                 description: The number of changes from one holder to another.
                 type: integer
                 format: int64
-              phase: &id014
+              phase: &id015
                 type: string
                 enum:
                 - Available
                 - Held
                 description: Held while it has a holder, else Available.
-              holder: &id015
+              holder: &id016
                 type: string
                 description: The holder; absent if there is none.
-              token: &id016
+              token: &id017
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
-              expires: &id017
+              expires: &id018
                 type: string
                 format: date-time
                 description: Until when at least, unless released; absent if for ever.
@@ -259,13 +282,14 @@ spec:
                     holdersTotal: *id008
                     holders: *id009
                     waiters: *id010
-                    counters: *id011
-                    renewals: *id012
-                    transitions: *id013
-                    phase: *id014
-                    holder: *id015
-                    token: *id016
-                    expires: *id017
+                    namespaces: *id011
+                    counters: *id012
+                    renewals: *id013
+                    transitions: *id014
+                    phase: *id015
+                    holder: *id016
+                    token: *id017
+                    expires: *id018
               keysTotal:
                 type: integer
                 format: int64

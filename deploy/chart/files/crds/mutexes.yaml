@@ -154,6 +154,9 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     uid:
                       description: The uid of the pod.
                       type: string
@@ -200,25 +203,45 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              counters: &id011
+              namespaces: &id011
+                description: Use and waits by namespace, if it is shared or has maxPerNamespace.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    namespace:
+                      description: The namespace.
+                      type: string
+                    inUse:
+                      description: Its permits of a semaphore, or its holders of a lock.
+                      type: integer
+                      format: int64
+                    waiting:
+                      description: The number of its queued requests.
+                      type: integer
+                      format: int64
+              counters: &id012
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              phase: &id012
+              phase: &id013
                 type: string
                 enum:
                 - Unlocked
                 - Locked
                 description: Locked while it has a holder, else Unlocked.
-              holder: &id013
+              holder: &id014
                 type: string
                 description: The holder; absent if there is none.
-              token: &id014
+              token: &id015
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
@@ -238,10 +261,11 @@ spec:
                     holdersTotal: *id008
                     holders: *id009
                     waiters: *id010
-                    counters: *id011
-                    phase: *id012
-                    holder: *id013
-                    token: *id014
+                    namespaces: *id011
+                    counters: *id012
+                    phase: *id013
+                    holder: *id014
+                    token: *id015
               keysTotal:
                 type: integer
                 format: int64

@@ -150,6 +150,9 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     uid:
                       description: The uid of the pod.
                       type: string
@@ -196,44 +199,64 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              counters: &id011
+              namespaces: &id011
+                description: Use and waits by namespace, if it is shared or has maxPerNamespace.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    namespace:
+                      description: The namespace.
+                      type: string
+                    inUse:
+                      description: Its permits of a semaphore, or its holders of a lock.
+                      type: integer
+                      format: int64
+                    waiting:
+                      description: The number of its queued requests.
+                      type: integer
+                      format: int64
+              counters: &id012
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              completedBy: &id012
+              completedBy: &id013
                 description: The runner that completed it.
                 type: string
-              doneAt: &id013
+              doneAt: &id014
                 description: The time of the completion.
                 type: string
                 format: date-time
-              result: &id014
+              result: &id015
                 description: The result that the runner reported.
                 type: string
-              failures: &id015
+              failures: &id016
                 description: The number of failed runs.
                 type: integer
                 format: int64
-              failedAt: &id016
+              failedAt: &id017
                 description: The time of the last failure.
                 type: string
                 format: date-time
-              failedBy: &id017
+              failedBy: &id018
                 description: The runner that failed last.
                 type: string
-              reason: &id018
+              reason: &id019
                 description: The reason of the failure.
                 type: string
-              listening: &id019
+              listening: &id020
                 description: The number of waiters that would not run it themselves.
                 type: integer
                 format: int64
-              listeners: &id020
+              listeners: &id021
                 description: These waiters.
                 type: array
                 items:
@@ -255,14 +278,14 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              phase: &id021
+              phase: &id022
                 type: string
                 enum:
                 - Pending
                 - Running
                 - Done
                 description: Done once completed, Running while a runner has the lease, else Pending.
-              executor: &id022
+              executor: &id023
                 type: string
                 description: The present runner, or the one that completed it; absent without one.
               keys:
@@ -281,18 +304,19 @@ spec:
                     holdersTotal: *id008
                     holders: *id009
                     waiters: *id010
-                    counters: *id011
-                    completedBy: *id012
-                    doneAt: *id013
-                    result: *id014
-                    failures: *id015
-                    failedAt: *id016
-                    failedBy: *id017
-                    reason: *id018
-                    listening: *id019
-                    listeners: *id020
-                    phase: *id021
-                    executor: *id022
+                    namespaces: *id011
+                    counters: *id012
+                    completedBy: *id013
+                    doneAt: *id014
+                    result: *id015
+                    failures: *id016
+                    failedAt: *id017
+                    failedBy: *id018
+                    reason: *id019
+                    listening: *id020
+                    listeners: *id021
+                    phase: *id022
+                    executor: *id023
               keysTotal:
                 type: integer
                 format: int64

@@ -157,6 +157,9 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     uid:
                       description: The uid of the pod.
                       type: string
@@ -203,26 +206,46 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              counters: &id011
+              namespaces: &id011
+                description: Use and waits by namespace, if it is shared or has maxPerNamespace.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    namespace:
+                      description: The namespace.
+                      type: string
+                    inUse:
+                      description: Its permits of a semaphore, or its holders of a lock.
+                      type: integer
+                      format: int64
+                    waiting:
+                      description: The number of its queued requests.
+                      type: integer
+                      format: int64
+              counters: &id012
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              phase: &id012
+              phase: &id013
                 type: string
                 enum:
                 - Unlocked
                 - ReadLocked
                 - WriteLocked
                 description: WriteLocked with a writer, ReadLocked with readers.
-              writer: &id013
+              writer: &id014
                 type: string
                 description: The writer; absent if there is none.
-              readers: &id014
+              readers: &id015
                 type: integer
                 format: int64
                 description: The number of readers.
@@ -242,10 +265,11 @@ spec:
                     holdersTotal: *id008
                     holders: *id009
                     waiters: *id010
-                    counters: *id011
-                    phase: *id012
-                    writer: *id013
-                    readers: *id014
+                    namespaces: *id011
+                    counters: *id012
+                    phase: *id013
+                    writer: *id014
+                    readers: *id015
               keysTotal:
                 type: integer
                 format: int64

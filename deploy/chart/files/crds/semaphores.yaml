@@ -97,6 +97,13 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxPerNamespace:
+                description: The most permits that one namespace uses. Its further requests wait, and those of others pass
+                  them.
+                type: integer
+                format: int64
+                minimum: 1
+                maximum: 1000000
               keyed:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
@@ -171,22 +178,27 @@ spec:
                 description: Grant at most `permits` in any time of this length, however long they are used. Nothing is renewed
                   or released, and ttl has no effect.
                 type: string
-              keyed: &id009
+              maxPerNamespace: &id009
+                description: The most permits that one namespace uses. Its further requests wait, and those of others pass
+                  them.
+                type: integer
+                format: int64
+              keyed: &id010
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
-              keyTTL: &id010
+              keyTTL: &id011
                 description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
                   and 168h for kinds that open.
                 type: string
-              waiting: &id011
+              waiting: &id012
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id012
+              holdersTotal: &id013
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id013
+              holders: &id014
                 description: The holders.
                 type: array
                 items:
@@ -220,6 +232,9 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     uid:
                       description: The uid of the pod.
                       type: string
@@ -232,7 +247,7 @@ spec:
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
-              waiters: &id014
+              waiters: &id015
                 description: The waiters.
                 type: array
                 items:
@@ -266,27 +281,47 @@ spec:
                     pod:
                       description: The pod, where known.
                       type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              counters: &id015
+              namespaces: &id016
+                description: Use and waits by namespace, if it is shared or has maxPerNamespace.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    namespace:
+                      description: The namespace.
+                      type: string
+                    inUse:
+                      description: Its permits of a semaphore, or its holders of a lock.
+                      type: integer
+                      format: int64
+                    waiting:
+                      description: The number of its queued requests.
+                      type: integer
+                      format: int64
+              counters: &id017
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              inUse: &id016
+              inUse: &id018
                 description: The number of permits held, or of those that started within the window.
                 type: integer
                 format: int64
-              phase: &id017
+              phase: &id019
                 type: string
                 enum:
                 - Ready
                 - Full
                 - Paused
                 description: Paused without permits, Full when all are in use, else Ready.
-              available: &id018
+              available: &id020
                 type: integer
                 format: int64
                 description: The number of free permits.
@@ -304,16 +339,18 @@ spec:
                     policy: *id006
                     maxBypass: *id007
                     window: *id008
-                    keyed: *id009
-                    keyTTL: *id010
-                    waiting: *id011
-                    holdersTotal: *id012
-                    holders: *id013
-                    waiters: *id014
-                    counters: *id015
-                    inUse: *id016
-                    phase: *id017
-                    available: *id018
+                    maxPerNamespace: *id009
+                    keyed: *id010
+                    keyTTL: *id011
+                    waiting: *id012
+                    holdersTotal: *id013
+                    holders: *id014
+                    waiters: *id015
+                    namespaces: *id016
+                    counters: *id017
+                    inUse: *id018
+                    phase: *id019
+                    available: *id020
               keysTotal:
                 type: integer
                 format: int64

@@ -1,0 +1,56 @@
+"""The controller's notes on shared namespaces: the guests of a host for the functions, and the hosts of a guest."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.errors import NotShared, Unavailable
+from konductor_core.flows.steps import Clock, Command, Flow, Pause
+from konductor_core.flows.waiting import WaitDeadline
+from konductor_core.storage import keys as layout
+from konductor_core.values.durations import MINUTE, SECOND
+from konductor_core.values.guests import listed
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+__all__ = ["await_access", "hosts", "note_guests", "note_hosts"]
+
+NOTE_TTL: Final = 2 * MINUTE
+PATIENCE: Final = 30 * SECOND
+"""Time in ms for which a pod waits for its access: the webhook may admit it before a controller has granted that."""
+RETRY: Final = 0.5
+
+
+def note_guests(host: str, guests: Collection[str]) -> Flow[None]:
+    """Let the functions grant nothing new to other guests than these, for the next two minutes."""
+    yield Command(("SET", layout.guests(host), " ".join(sorted(guests)), "PX", NOTE_TTL))
+
+
+def note_hosts(guest: str, found: Collection[str]) -> Flow[None]:
+    """Note the namespaces that a guest has access to, for the next two minutes."""
+    key = layout.hosts(guest)
+    yield Command(("SET", key, " ".join(sorted(found)), "PX", NOTE_TTL) if found else ("UNLINK", key))
+
+
+def hosts(guest: str) -> Flow[list[str]]:
+    """Return the namespaces that a guest has access to, as far as a controller has noted them."""
+    return sorted(listed((yield Command(("GET", layout.hosts(guest))))))
+
+
+def await_access(guest: str, host: str) -> Flow[None]:
+    """Wait for a while until a guest is invited. If it is not by then, or Redis is away, the next call says so."""
+    now = yield Clock()
+    deadline = WaitDeadline(f"namespace {host}", PATIENCE, now)
+    while deadline.left(now):
+        try:
+            invited = yield Command(("GET", layout.guests(host)))
+        except NotShared:
+            invited = ""
+        except Unavailable:
+            return
+        if invited is None or guest in listed(invited):
+            return
+        yield from deadline.report(f"namespace {host} is not shared with {guest} yet")
+        yield Pause(RETRY)
+        now = yield Clock()

@@ -1,0 +1,95 @@
+-- The waiters that contend for permits. Those of a namespace at its cap keep their places, and all others pass them.
+
+--@import journal: set
+--@import names: namespace_of
+--@import permits: head_of, terms_of
+--@import requests: request_of
+--@import shares: shares
+--@export BACKFILL_SCAN, has_contender, next_contender
+
+local BACKFILL_SCAN = 128
+
+-- True if no more waiters of a namespace can go. `passed` counts those of each that were too large for its cap.
+local function is_blocked(object, namespace, passed)
+  return (passed[namespace] or 0) >= BACKFILL_SCAN or shares.of(object, namespace) >= object.cap
+end
+
+-- True if all waiters are known to be of blocked namespaces, so that a long queue need not be read.
+local function are_all_blocked(object, passed)
+  for namespace in string.gmatch(object.queued or '', '%S+') do
+    if not is_blocked(object, namespace, passed) then
+      return false
+    end
+  end
+  return object.queued and true
+end
+
+-- Returns the first holder from a rank on whose namespace is not blocked, and its rank. A search of the whole queue
+-- that finds none notes which namespaces wait.
+local function next_holder(object, rank, passed)
+  if not object.cap then
+    return rank == 0 and head_of(object) or rank > 0 and call('ZRANGE', object.queue, rank, rank)[1], rank
+  elseif not head_of(object) or are_all_blocked(object, passed) then
+    return nil
+  end
+  local seen, words, is_whole = {}, '', rank == 0
+  while may_go_on() do
+    local page = members(object.queue, rank, PAGE)
+    for i, holder in ipairs(page) do
+      local namespace = namespace_of(holder)
+      if not seen[namespace] then
+        if not is_blocked(object, namespace, passed) then
+          return holder, rank + i - 1
+        end
+        seen[namespace], words = true, words .. namespace .. ' '
+      end
+    end
+    if #page < PAGE then
+      if is_whole then
+        object.queued = words
+        set(object, 'queued', words)
+      end
+      break
+    end
+    rank = rank + PAGE
+  end
+  return nil
+end
+
+local function permits_of(request, object)
+  for _, item in ipairs(request.items) do
+    if item.id == object.id then
+      return item.permits
+    end
+  end
+end
+
+-- Returns the first living request from a rank on that the cap of its namespace allows, and its rank. One that is too
+-- large for that holds back the later ones of its namespace, as the policy says. `passed` is empty for a new search.
+local function next_contender(object, rank, passed)
+  while may_go_on() do
+    local holder, at = next_holder(object, rank, passed)
+    if not holder then
+      break
+    end
+    local request = request_of(object, holder)
+    if request and shares.allow(object, holder, permits_of(request, object)) then
+      return request, at
+    elseif request then
+      local namespace = namespace_of(holder)
+      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW
+      passed[namespace] = may_pass and (passed[namespace] or 0) + 1 or BACKFILL_SCAN
+      rank = at + 1
+    end
+  end
+  return nil
+end
+
+-- True if a waiter goes before a new request of a holder.
+local function has_contender(object, holder)
+  if not object.cap or not head_of(object) then
+    return head_of(object)
+  end
+  local passed = {}
+  return next_contender(object, 0, passed) or passed[namespace_of(holder)] or STEPS < 0
+end
