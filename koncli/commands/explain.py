@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from koncli.app import App
     from konductor_core.explain.explanation import Explanation
-    from konductor_core.explain.overview import Overview
+    from konductor_core.explain.overview import Overview, Stuck
 
 
 class Subject(Checked):
@@ -50,10 +50,15 @@ def explain(app: App, subject: str | None) -> None:
     if subject is None:
         stuck = app.client().stuck()
         nothing = f"nothing waits in namespace {stuck.namespace}"
-        app.out.show(stuck.to_dict, lambda: _overview(app, stuck), [each.object for each in stuck.stuck], empty=nothing)
+        app.out.show(stuck.to_dict, lambda: _overview(app, stuck), [_name(each) for each in stuck.stuck], empty=nothing)
         return
     found = app.client().explain(subject)
     app.out.show(found.to_dict, lambda: _text(app, found), [found.subject])
+
+
+def _name(stuck: Stuck) -> str:
+    """Return the name under which an object is explained: that of a shared namespace begins with it."""
+    return f"{stuck.namespace}/{stuck.object}" if stuck.namespace else stuck.object
 
 
 def _overview(app: App, found: Overview) -> str:
@@ -65,7 +70,7 @@ def _overview(app: App, found: Overview) -> str:
         for each in found.stuck
     ]
     if lines:
-        lines += ["", f"koncli explain {found.stuck[0].object} -n {found.namespace} shows the holders and the ways out"]
+        lines += ["", f"koncli explain {_name(found.stuck[0])} -n {found.namespace} shows the holders and the ways out"]
     if found.unread:
         lines.append(f"{found.unread} more objects of the namespace were not read")
     return "\n".join(lines)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from konductor_core.explain.caps import cap_of
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import about, rfc3339, to_text
 from konductor_core.values.identity import Kind
@@ -125,7 +126,7 @@ _AMOUNTS = {Kind.SEMAPHORE: ["PERMITS"], Kind.RWMUTEX: ["MODE"]}
 
 
 def holder_tables(status: PermitStatus, out: Output) -> list[str]:
-    """Return the tables of holders and waiters, each only if there are any."""
+    """Return the tables of holders, waiters and namespaces, each only if there are any."""
     amounts = _AMOUNTS.get(status.kind, [])
 
     def amount(each: Holder | Waiter) -> list[str]:
@@ -148,7 +149,14 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
             out, ["HOLDER", *amounts, "TOKEN", "SINCE", "EXPIRES", *owner], holders, status.holders_total, "holders"
         ),
         *listed(out, ["POSITION", "WAITER", *amounts, "PRIORITY", "SINCE"], waiters, status.waiting, "waiters"),
+        *_namespace_tables(status, out),
     ]
+
+
+def _namespace_tables(status: PermitStatus, out: Output) -> list[str]:
+    cap = [str(most)] if (most := cap_of(status)) else []
+    rows = [[each.namespace, str(each.in_use), *cap, str(each.waiting)] for each in status.namespaces]
+    return listed(out, ["NAMESPACE", "IN-USE", *(["CAP"] if cap else ()), "WAITING"], rows, len(rows), "")
 
 
 def event_facts(ref: ObjectRef, event: Event) -> list[str]:

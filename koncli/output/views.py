@@ -118,6 +118,7 @@ def _semaphore_fields(status: SemaphoreStatus) -> Fields:
     return [
         ("Phase", status.phase),
         *limit,
+        ("Cap", f"{spec.max_per_namespace} per namespace" if spec.max_per_namespace else ""),
         ("Policy", spec.policy),
         ("Max bypass", to_text(spec.max_bypass_ms)),
     ]

@@ -10,12 +10,15 @@ from koncli.output.views import view_of
 from koncli.screen.layout import ALERT, DIM, HEADER, Column, Line, Section, Span
 from konductor_core.errors import one_line
 from konductor_core.explain.graph import failures
+from konductor_core.explain.sentences import by_namespace
 from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 
 if TYPE_CHECKING:
     from koncli.screen.board import Happened, Picture
     from konductor_core.models import Status
+
+NAMESPACES_SHOWN = 3
 
 EVENT_COLORS = {
     "failed": "red",
@@ -86,6 +89,8 @@ def _objects(picture: Picture, now: float) -> Section:
         cells = {column.header: column.text(seen.status) for column in columns_shown}
         phase = cells.pop("PHASE", "")
         counts = ", ".join(f"{header.lower()} {text}" for header, text in cells.items() if text != "0")
+        if isinstance(seen.status, PermitStatus) and seen.status.namespaces:
+            counts = "; ".join(filter(None, (counts, by_namespace(seen.status, NAMESPACES_SHOWN))))
         age = _round(seen.now_ms(now) - seen.status.created_ms)
         rows.append((Span(seen.status.ref.id), Span(phase, PHASE_COLORS.get(phase, "")), Span(counts), Span(age)))
     return Section(columns, rows, len(rows))

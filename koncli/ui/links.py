@@ -10,6 +10,7 @@ from markupsafe import Markup, escape
 
 from konductor_core.errors import InvalidInput
 from konductor_core.values.durations import rfc3339
+from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.names import check_name
 
@@ -29,6 +30,8 @@ def url(namespace: str, name: str = "") -> str:
     """
     if not name:
         return f"/{namespace}"
+    if split_guest(name)[0]:
+        return holder_url(namespace, name)
     try:
         ref = ObjectRef.parse(name, namespace)
         check_name(ref.name)

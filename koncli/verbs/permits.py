@@ -152,13 +152,15 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
             raise InvalidInput(f"two holders given, {quoted(who)} and {quoted(holder)}: name one", hint=usage)
         ref = app.target(kind, name)
         handle = app.permits(ref)
-        pod = next((each.pod for each in handle.status().holders if each.holder == who), "")
+        lease = next((each for each in handle.status().holders if each.holder == who), None)
         outcome = str(handle.force_release(who))
         app.report(ref, *release_shown(ref, holder=who, outcome=outcome))
-        if deployment := deployment_of(pod):
+        if lease and (deployment := deployment_of(lease.pod)):
+            from konductor_core.explain.sentences import of_guest
+
             message(
-                f"deployment/{deployment} holds {ref.id} as long as it runs: its next pod acquires it again, "
-                "unless you scale it down"
+                f"deployment/{deployment}{of_guest(lease)} holds {ref.id} as long as it runs: "
+                "its next pod acquires it again, unless you scale it down"
             )
 
 
@@ -181,6 +183,7 @@ def add_holders(group: Group, kind: Kind, counts: Callable[[Any], dict[str, int]
             "holders": [holder.to_dict() for holder in status.holders],
             "waiting": status.waiting,
             "waiters": [waiter.to_dict() for waiter in status.waiters],
+            **({"namespaces": [each.to_dict() for each in status.namespaces]} if status.namespaces else {}),
         }
         app.out.show(
             lambda: document,

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from konductor_core.models.semaphore import SemaphoreStatus
+from konductor_core.values.guests import guest_of, holder_in
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -195,7 +196,7 @@ class Replay:
         for each in self._listened:
             holder, start_ms = each.holder or "", min(each.since_ms or each.at_ms, each.at_ms)
             if each.name:
-                self.pods[holder] = each.name
+                self.pods[holder] = holder_in(self.ref.namespace, guest_of(holder, self.ref.namespace), each.name)
             self._found("waited", holder, start_ms, each.at_ms, outcome=event.type, cause=cause)
         self._listened.clear()
         self._opened_ms = event.at_ms

@@ -41,6 +41,7 @@ class Link(Model):
     type: LinkType = field(metadata=text("The type of the link: object, wait, ahead, holder, condition or note."))
     holder: str = field(default="", metadata=text("The holder it is about.", sparse=True))
     object: str = field(default="", metadata=text("The object it is about.", sparse=True))
+    namespace: str = field(default="", metadata=text("Its namespace, if shared ones are involved.", sparse=True))
     since_ms: int | None = field(default=None, metadata=moment("The start of the lease or the wait."))
     expires_ms: int | None = field(default=None, metadata=moment("The end of the lease, unless it is renewed."))
     text: str = field(metadata=text("The sentence."))
@@ -53,6 +54,8 @@ class Chain:
         self.links: list[Link] = []
         self.waits: list[Wait] = []
         """All waits followed, in the order of the links."""
+        self.shared: list[PermitStatus] = []
+        """The objects whose use by namespace is shown."""
         self._graph = graph
         self._followed: set[object] = set()
         self._full = False
@@ -127,7 +130,10 @@ class Chain:
             text = sentences.waiting(self._graph, part, with_reason=not is_told)
             self._add(depth, "wait", text, holder=part.holder, object=part.ref.id, since_ms=part.since_ms)
             self._before(part, depth + 1)
-            self._reasons(part.ref, depth + 1)
+            if self._graph.is_capped(part):
+                self._at_cap(part, depth + 1)
+            else:
+                self._reasons(part.ref, depth + 1)
 
     def _before(self, wait: Wait, depth: int) -> None:
         """Name the waiter at the head of the queue, if it blocks this one."""
@@ -135,13 +141,22 @@ class Chain:
         if wait.place is None or wait.place.position == 1 or not isinstance(status, PermitStatus):
             return
         spec = terms(status)
+        is_passed = self._graph.is_passed(wait)
         for first in self._graph.queues[wait.ref][: wait.place.position - 1]:
+            if first.namespace != wait.namespace and (is_passed or self._graph.is_passed(first)):
+                continue
             if spec.policy == "Strict" or first.since_ms + spec.max_bypass_ms <= status.now_ms:
                 text = sentences.ahead(self._graph, first)
                 self._add(depth, "ahead", text, holder=first.holder, object=first.ref.id, since_ms=first.since_ms)
                 if self._is_new(first.holder):
                     self._follow_waits(first.holder, depth + 1, but=first.request)
                 return
+
+    def _at_cap(self, wait: Wait, depth: int) -> None:
+        """List the holders of the waiter's own namespace, unless those of the object were listed."""
+        if wait.ref not in self._followed and self._is_new((wait.ref, wait.namespace)):
+            held = self._graph.held_in(wait.ref, wait.namespace)
+            self._holders(wait.ref, depth, held, len(held))
 
     def _follow_waits(self, holder: str, depth: int, but: str = "") -> None:
         """Follow a holder's own waits, except for one request."""
@@ -159,7 +174,7 @@ class Chain:
         self.obstacles(self._hindered(status), depth)
         match status:
             case PermitStatus():
-                self._holders(ref, depth, status.holders_total)
+                self._holders(ref, depth, self._graph.held[ref], status.holders_total)
             case BarrierStatus():
                 self._missing_arrivals(status, depth)
             case WaitGroupStatus():
@@ -178,9 +193,13 @@ class Chain:
             names |= {each.who for each in graph.obstacles.values() if each.is_quota and not each.owes}
         return names | {each.who for each in graph.refused_for(status.ref)}
 
-    def _holders(self, ref: ObjectRef, depth: int, total: int) -> None:
+    def _holders(self, ref: ObjectRef, depth: int, held: list[Held], total: int) -> None:
+        status = self._graph.statuses[ref]
+        if isinstance(status, PermitStatus) and status.namespaces and self._is_new((ref,)):
+            self.shared.append(status)
+            self._add(depth, "note", f"in use by namespace: {sentences.by_namespace(status)}", object=ref.id)
         # Holders that wait themselves come first: they are the reason. The others are in order of expiry.
-        held = sorted(self._graph.held[ref], key=lambda each: not self._graph.waits_of(each.holder))
+        held = sorted(held, key=lambda each: not self._graph.waits_of(each.holder))
         for each in held[:HOLDERS_SHOWN]:
             self._holds(each, depth)
             self._follow(each.holder, depth + 1)

@@ -11,8 +11,8 @@ the waiting pods could free a ResourceQuota.
 
 from __future__ import annotations
 
-from collections import defaultdict
-from dataclasses import dataclass
+from collections import Counter, defaultdict
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal
 
 from konductor_core.explain.graph import Absent, terms, unmet
@@ -46,7 +46,7 @@ class Step:
     """One step of a deadlock: a wait, the actor that blocks it, and how.
 
     `ref` is the object at which it blocks: the one waited for, or one that a gate waited for depends on. `detail` is
-    the refusal of a quota.
+    the refusal of a quota. With `at_cap`, the blocker holds what the cap allows the namespace of both.
     """
 
     wait: Wait
@@ -55,6 +55,7 @@ class Step:
     ref: ObjectRef
     held: Held | None = None
     detail: str = ""
+    at_cap: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,9 +101,9 @@ def quota_deadlocks(graph: WaitGraph, waits: Iterable[Wait]) -> list[Deadlock]:
     """Return a deadlock for each Job that cannot create its pods, because pods that wait for it fill the quota."""
     if not graph.obstacles:
         return []
-    waiting = {wait.pod for wait in graph.waits()}
+    waiting = {wait.pod for wait in graph.waits() if not wait.namespace}
     found: dict[str, Deadlock] = {}
-    for wait in {wait.ref: wait for wait in reversed([*waits]) if wait.pod}.values():
+    for wait in {wait.ref: wait for wait in reversed([*waits]) if wait.pod and not wait.namespace}.values():
         status = graph.statuses.get(wait.ref)
         behind = [each.ref for each in unmet(status) if each.ref] if isinstance(status, GateStatus) else []
         for ref in (wait.ref, *behind):
@@ -167,20 +168,31 @@ class Reduction:
                 self._end(wait)
             return
         held: dict[str, int] = defaultdict(int)
+        kept_by: Counter[str] = Counter()
         for each in self.graph.held[ref]:
             held[self.actor(each)] += each.lease.permits
-        kept = sum(permits for actor, permits in held.items() if actor in self._deadlocked)
+            kept_by[each.lease.namespace] += each.lease.permits if self.actor(each) in self._deadlocked else 0
+        kept = kept_by.total()
+        stopped: set[str] = set()  # namespaces whose deadlocked waiter the others pass
         for wait in self.graph.queues[ref]:
             actor = self.actor(wait)
-            if actor not in self._deadlocked:
+            if actor not in self._deadlocked or wait.namespace in stopped:
                 continue
             own = held[actor]
-            if not _is_short(wait, status, kept - own):
+            if not _is_short(wait, status, kept - own) and not self._is_at_cap(wait, kept_by[wait.namespace] - own):
                 self._end(wait)
             if actor not in self._deadlocked:
                 kept -= own
+                kept_by[wait.namespace] -= own
             elif not _lets_pass(status, wait):
-                return
+                if not self.graph.is_passed(wait):
+                    return
+                stopped.add(wait.namespace)
+
+    def _is_at_cap(self, wait: Wait, kept: int) -> bool:
+        """True if the permits that deadlocked actors of its namespace keep leave too few of the cap for a wait."""
+        cap = self.graph.caps.get(wait.ref)
+        return cap is not None and wait.place is not None and cap.permits - kept < wait.place.permits <= cap.permits
 
     # ------------------------------------------------------------------ what blocks a wait
 
@@ -190,13 +202,18 @@ class Reduction:
         if wait.place is None or not isinstance(status, PermitStatus):
             return list(self._latch_blockers(wait, wait.ref, set()))
         holders = self._blocking_holders(wait, wait.ref)
-        short = _is_short(wait, status, sum(step.held.lease.permits for step in holders if step.held))
+        own = [step for step in holders if step.held and step.held.lease.namespace == wait.namespace]
+        if self._is_at_cap(wait, _permits(own)):
+            holders = [replace(step, at_cap=True) for step in own]
+        elif not _is_short(wait, status, _permits(holders)):
+            holders = []
         ahead = (
             Step(wait, self.actor(each), "ahead", wait.ref)
             for each in self.graph.queues[wait.ref][: wait.place.position - 1]
             if self.actor(each) in self._deadlocked and not _lets_pass(status, each)
+            if each.namespace == wait.namespace or not self.graph.is_passed(each)
         )
-        return [*(holders if short else ()), *([first] if (first := next(ahead, None)) else ())]
+        return [*holders, *([first] if (first := next(ahead, None)) else ())]
 
     def _blocks(self, wait: Wait, actor: str) -> bool:
         return actor in self._deadlocked and actor != self.actor(wait)
@@ -217,8 +234,7 @@ class Reduction:
         match status:
             case PermitStatus():
                 steps = self._blocking_holders(wait, ref)
-                kept = sum(step.held.lease.permits for step in steps if step.held)
-                if ref.kind != Kind.SEMAPHORE or terms(status).permits <= kept:
+                if ref.kind != Kind.SEMAPHORE or terms(status).permits <= _permits(steps):
                     yield from steps
             case GateStatus():
                 for condition in unmet(status):
@@ -296,6 +312,10 @@ class Reduction:
             steps.append(min(found, key=lambda step: path.index(step.blocker) if step.blocker in path else len(path)))
             actor = steps[-1].blocker
         return tuple(steps[path.index(actor) :]) if actor in path else ()
+
+
+def _permits(steps: Iterable[Step]) -> int:
+    return sum(step.held.lease.permits for step in steps if step.held)
 
 
 def _is_short(wait: Wait, status: PermitStatus, kept: int) -> bool:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
+from konductor_core.explain.caps import cap_of
 from konductor_core.explain.chain import Chain, Link
 from konductor_core.explain.deadlock import Deadlock, find_deadlock
 from konductor_core.explain.graph import WaitGraph, failures, has_failed
@@ -19,13 +20,17 @@ from konductor_core.values.pod_names import workloads_of
 
 if TYPE_CHECKING:
     from konductor_core.flows.scenes import Scene
+    from konductor_core.models import PermitStatus
 
-__all__ = ["Explanation", "explain", "explain_in", "explainable", "ref_of"]
+__all__ = ["Explanation", "bare_name", "explain", "explain_in", "explainable", "ref_of"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Explanation:
-    """The reasons of a wait. `unread` counts the objects of the namespace that were beyond the limit."""
+    """The reasons of a wait. `unread` counts the objects of the namespace that were beyond the limit.
+
+    `usage` has the objects of the chain that have use and waits by namespace.
+    """
 
     subject: str
     namespace: str
@@ -35,6 +40,7 @@ class Explanation:
     remedies: tuple[Remedy, ...]
     now_ms: int
     unread: int = 0
+    usage: tuple[PermitStatus, ...] = ()
 
     @property
     def summary(self) -> str:
@@ -75,9 +81,24 @@ class Explanation:
                 for step in steps
             ],
             "remedies": [remedy.to_dict() for remedy in self.remedies],
+            **({"usage": [_usage(status) for status in self.usage]} if self.usage else {}),
             "unread": self.unread,
             "observedAt": rfc3339(self.now_ms),
         }
+
+
+def _usage(status: PermitStatus) -> dict[str, Any]:
+    return {
+        "object": status.ref.id,
+        "namespace": status.namespace,
+        **({"maxPerNamespace": cap} if (cap := cap_of(status)) else {}),
+        "namespaces": [each.to_dict() for each in status.namespaces],
+    }
+
+
+def bare_name(what: str) -> str:
+    """Return the name of a pod or a Job without the kind that kubectl prints before it."""
+    return re.sub(r"(?i)^(pods?|jobs?(\.batch)?)/", "", what)
 
 
 def ref_of(what: str, namespace: str) -> ObjectRef | None:
@@ -99,10 +120,11 @@ def explainable(scene: Scene) -> list[str]:
 def explain(scene: Scene, what: str) -> Explanation:
     """Explain an object, a pod or a holder. Raises `NotFound` for an unknown name.
 
-    A pod or a Job may be named as kubectl prints it: `pod/load-1`, `job/load`.
+    A pod or a Job may be named as kubectl prints it: `pod/load-1`, `job/load`. One of a guest is
+    `@team-a/load-1` or `team-a/load-1`; or `load-1`, unless the namespace has such a pod itself.
     """
     graph = WaitGraph(scene)
-    return explain_in(graph, what if what in graph.names() else re.sub(r"(?i)^(pods?|jobs?(\.batch)?)/", "", what))
+    return explain_in(graph, what if what in graph.names() else bare_name(what))
 
 
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:
@@ -121,6 +143,8 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
     else:
         subject = what
         holders = sorted(graph.names().get(what, ()))
+        if not (holders or is_holder or graph.parts_of(what) or what in graph.obstacles):
+            holders = sorted(graph.guests_called(what))
         if not holders:
             _parts_only(graph, what, chain, remedies, ref)
         for holder in holders:
@@ -140,6 +164,7 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
         remedies=tuple(remedies.found.values()),
         now_ms=graph.now_ms,
         unread=graph.unread,
+        usage=tuple(chain.shared),
     )
 
 

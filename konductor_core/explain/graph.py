@@ -6,13 +6,16 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, cast
 
+from konductor_core.explain.caps import Cap, cap_of
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.once import OnceStatus
 from konductor_core.models.permits import PermitStatus
+from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
+from konductor_core.values.guests import guest_of, holder_in, split_guest
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.pod_names import workload_of, workloads_of
 
@@ -59,12 +62,12 @@ class Held:
     @property
     def root(self) -> str:
         """The holder that has to wait until this one is done: that of the `koncli exec` around it, else itself."""
-        return self.lease.within or self.lease.holder
+        return _from(self.lease.namespace, self.lease.within) or self.lease.holder
 
     @property
     def actor(self) -> str:
         """The pod that holds the lease, if known, else the holder. A pod counts as one program."""
-        return self.lease.pod or self.root
+        return _from(self.lease.namespace, self.lease.pod) or self.root
 
     @property
     def renewed(self) -> bool:
@@ -77,7 +80,10 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """One wait for one object. `place` is its entry in the queue; None for a waiter that listens to a latch."""
+    """One wait for one object. `place` is its entry in the queue; None for a waiter that listens to a latch.
+
+    `namespace` is that of a guest, and empty for the object's own.
+    """
 
     ref: ObjectRef
     holder: str
@@ -86,16 +92,22 @@ class Wait:
     request: str
     place: Waiter | None = None
     within: str = ""
+    namespace: str = ""
 
     @property
     def root(self) -> str:
         """The holder that has to wait until this wait ends: that of the `koncli exec` around it, else itself."""
-        return self.within or self.holder
+        return _from(self.namespace, self.within) or self.holder
 
     @property
     def actor(self) -> str:
         """The pod that waits, if known, else the holder."""
-        return self.pod or self.root
+        return _from(self.namespace, self.pod) or self.root
+
+
+def _from(guest: str, name: str) -> str:
+    """Return the name of a guest's pod or holder as `@team-a/load`, which tells it from those of other namespaces."""
+    return name and holder_in("", guest, name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +139,7 @@ class WaitGraph:
         self.held: dict[ObjectRef, list[Held]] = {}
         self.queues: dict[ObjectRef, list[Wait]] = {}
         self.listeners: dict[ObjectRef, list[Wait]] = {}
+        self.caps: dict[ObjectRef, Cap] = {}
         for ref, status in self.statuses.items():
             self._add(ref, status)
         for ref, queue in scene.awaited.waiters.items():
@@ -150,18 +163,21 @@ class WaitGraph:
         if isinstance(status, PermitStatus):
             self.held[ref] = [Held(ref, lease) for lease in status.holders]
             self._queue(ref, status.waiters)
+            if isinstance(status, SemaphoreStatus) and status.spec.permits and (cap := cap_of(status)):
+                self.caps[ref] = Cap(status, cap)
             self._listen(ref, status.listeners if isinstance(status, OnceStatus) else ())
         else:
             self._listen(ref, getattr(status, "waiters", ()))
 
     def _queue(self, ref: ObjectRef, waiters: Iterable[Waiter]) -> None:
         for each in waiters:
-            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, each, each.within)
+            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, each, each.within, each.namespace)
             self.queues.setdefault(ref, []).append(wait)
 
     def _listen(self, ref: ObjectRef, listeners: Iterable[Listener]) -> None:
         for each in listeners:
-            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, within=each.within)
+            guest = guest_of(each.holder, ref.namespace)
+            wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, None, each.within, guest)
             self.listeners.setdefault(ref, []).append(wait)
 
     # ------------------------------------------------------------------ queries
@@ -206,6 +222,18 @@ class WaitGraph:
         """Return all waits of the request that a wait belongs to; a request may name several objects."""
         return self._by_request.get(wait.request, [wait])
 
+    def is_capped(self, wait: Wait) -> bool:
+        """True if the cap of its namespace leaves too few permits for a wait."""
+        return wait.ref in self.caps and wait.place is not None and self.caps[wait.ref].is_exceeded_by(wait.place)
+
+    def is_passed(self, wait: Wait) -> bool:
+        """True if other namespaces pass a wait: it is capped, or stands behind one of its namespace that is."""
+        return wait.ref in self.caps and wait.place is not None and wait.place.position in self.caps[wait.ref].passed
+
+    def held_in(self, ref: ObjectRef, namespace: str) -> list[Held]:
+        """Return the leases that a guest has of an object; without a namespace, those of the object's own."""
+        return [each for each in self.held[ref] if each.lease.namespace == namespace]
+
     def holders(self) -> set[str]:
         """Return the names of all holders and waiters, except those of commands that another holder runs."""
         return {wait.root for wait in self.waits()} | {held.root for held in self.leases()}
@@ -218,10 +246,19 @@ class WaitGraph:
             jobs = (
                 workloads_of(each.actor)[:2] if workload_of(each.actor) != each.actor else []
             )  # also without an index
-            own = {each.holder, each.root, each.actor, each.holder.rpartition("/")[0], *jobs}
+            own = {each.holder, each.root, each.actor, _without_suffix(each.holder), *jobs}
             for name in own - {""}:
                 found[name].add(each.holder)
         return found
+
+    def guests_called(self, name: str) -> set[str]:
+        """Return the holders of guests for a name such as `team-a/load`, or `load` for those of all namespaces."""
+        return {
+            holder
+            for known, holders in self.names().items()
+            if known.startswith("@") and name in {known[1:], split_guest(known)[1]}
+            for holder in holders
+        }
 
     def refused_for(self, ref: ObjectRef) -> list[Obstacle]:
         """Return the Jobs that an object needs to open, and whose pods a quota refuses."""
@@ -266,15 +303,23 @@ class Absent:
         self._missing = known if len(status.missing) >= status.remaining else set[str]()
 
     def has(self, *names: str) -> bool:
-        """Return whether an actor with these names may be missing."""
+        """Return whether an actor with these names may be missing. Guests arrive in their own namespaces."""
         known = aliases(*names)
+        if any(split_guest(name)[0] for name in names) and known.isdisjoint(self._missing):
+            return False
         return known.isdisjoint(self._arrived) and not (self._missing and known.isdisjoint(self._missing))
+
+
+def _without_suffix(holder: str) -> str:
+    """Return a holder's name up to its last slash, or nothing. That behind a guest's namespace does not count."""
+    guest, name = split_guest(holder)
+    return _from(guest, name.rpartition("/")[0])
 
 
 def aliases(*names: str) -> set[str]:
     """Return the names under which an actor may be counted: its own, those of its pod, and that of the pod's Job."""
-    pods = {name.partition("/")[0] for name in names}
-    return {*names, *pods, *(pod.rpartition("-")[0] for pod in pods)} - {""}
+    pods = {(guest, name.partition("/")[0]) for guest, name in map(split_guest, names)}
+    return {*names, *(_from(guest, name) for guest, pod in pods for name in (pod, pod.rpartition("-")[0]))} - {""}
 
 
 def failures(status: Status | None) -> Sequence[Failure]:

@@ -27,7 +27,7 @@ __all__ = ["BY_JOB", "History", "history"]
 BY_JOB: Final = frozenset({"arrived", "failed"})
 """The activities that histories have under the name of a Job."""
 
-_REQUEST: Final = re.compile(r"(.+)/[0-9a-f]{10}")
+_REQUEST: Final = re.compile(r"(?!@[^/]+/[^/]+$)(.+)/[0-9a-f]{10}")
 """A holder's name with the suffix that the library gives each request."""
 
 
@@ -85,8 +85,8 @@ class _Actors:
     """Names actors: the pod where it is known. Arrivals are named by their Job, of which the pod may be known."""
 
     def __init__(self, replays: Iterable[Replay], graph: WaitGraph) -> None:
-        self._pods = {wait.holder: wait.pod for wait in graph.waits() if wait.pod}
-        self._pods |= {held.holder: held.lease.pod for held in graph.leases() if held.lease.pod}
+        self._pods = {wait.holder: wait.actor for wait in graph.waits() if wait.pod}
+        self._pods |= {held.holder: held.actor for held in graph.leases() if held.lease.pod}
         for replay in replays:
             self._pods |= replay.pods
         began: dict[str, int] = {}

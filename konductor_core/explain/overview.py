@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.explain.deadlock import find_deadlocks
 from konductor_core.explain.graph import WaitGraph, failures, has_failed
-from konductor_core.explain.sentences import counted, deadlocked, named, standing
-from konductor_core.models.base import Model, count, flag, moment, text
+from konductor_core.explain.sentences import by_namespace, counted, deadlocked, named, standing
+from konductor_core.models.base import Model, count, flag, items, moment, text
 from konductor_core.models.gate import GateStatus
-from konductor_core.models.permits import PermitStatus
+from konductor_core.models.permits import NamespaceUse, PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.values.durations import about, rfc3339
 
@@ -26,11 +26,15 @@ class Stuck(Model):
     """One deadlock, or one object with its waiters."""
 
     object: str = field(metadata=text("The object that is waited for; the first one of a deadlock."))
+    namespace: str = field(default="", metadata=text("The namespace of the object, if it is a host.", sparse=True))
     deadlock: bool = field(default=False, metadata=flag("True for a deadlock."))
     certain: bool = field(default=False, metadata=flag("False for a deadlock that is only likely."))
     failed: bool = field(default=False, metadata=flag("True if it, or a participant, has failed.", sparse=True))
     waiting: int = field(metadata=count("The number of waiters."))
     since_ms: int = field(metadata=moment("The start of the longest wait."))
+    namespaces: tuple[NamespaceUse, ...] = field(
+        default=(), metadata=items("Use and waits by namespace.", NamespaceUse, sparse=True)
+    )
     text: str = field(metadata=text("The reason in a sentence."))
 
 
@@ -80,7 +84,7 @@ def overview_of(graph: WaitGraph) -> Overview:
     others += [ref for ref in graph.statuses.keys() - graph.awaited if has_failed(graph.statuses[ref])]
     rows = sorted((not _is_endless(graph, ref), _longest(graph, ref), ref) for ref in others)
     found += [_waits(graph, ref) for *_, ref in rows]
-    pods = frozenset(wait.pod for wait in graph.waits())
+    pods = frozenset(wait.pod and wait.actor for wait in graph.waits())
     return Overview(namespace=graph.namespace, stuck=tuple(found), pods=pods, now_ms=graph.now_ms, unread=graph.unread)
 
 
@@ -108,8 +112,13 @@ def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
     reason = standing(graph, ref)
     if isinstance(status := graph.statuses.get(ref), PermitStatus) and status.holders_total:
         reason += f", by {named([each.holder for each in graph.held[ref]], status.holders_total)}"
+    namespaces = status.namespaces if isinstance(status, PermitStatus) else ()
+    if isinstance(status, PermitStatus) and namespaces:
+        reason += f"; in use by namespace: {by_namespace(status)}"
     for failure in failures(status)[:1]:
         if failure.summary not in (getattr(status, "reason", "") or ""):  # else that has the commands
             reason = reason.replace(failure.summary, failure.sentence(graph.namespace))
     line = f"{ref.id}: {many}: {reason}" if waiting else f"{ref.id}: {reason}"
-    return Stuck(object=ref.id, failed=has_failed(status), waiting=waiting, since_ms=since_ms, text=line)
+    return Stuck(
+        object=ref.id, failed=has_failed(status), waiting=waiting, since_ms=since_ms, namespaces=namespaces, text=line
+    )

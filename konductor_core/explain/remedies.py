@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import shlex
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Final, cast
 
 from konductor_core.explain.graph import aliases, failures, outstanding
+from konductor_core.explain.sentences import of_guest
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
@@ -43,6 +44,7 @@ _TERMS: Final = {
     "maxBypass": "--max-bypass",
     "window": "--window",
     "keyTTL": "--key-ttl",
+    "maxPerNamespace": "--max-per-namespace",
 }
 """Fields of a semaphore's spec, and their options."""
 
@@ -118,7 +120,9 @@ class Remedies:
             self._add(text, "waitgroup", "done", name, *_operand(_id_of(step.blocker, status)))
         if step.wait.ref.kind == Kind.GATE:
             self._add(f"open {step.wait.ref.id} manually", "gate", "open", step.wait.ref.target)
-        if step.how in {"holds", "ahead"} and step.ref.kind == Kind.SEMAPHORE and isinstance(status, SemaphoreStatus):
+        if self._graph.is_capped(step.wait):
+            self._raising_cap(step.wait)
+        elif step.how in {"holds", "ahead"} and step.ref.kind == Kind.SEMAPHORE and isinstance(status, SemaphoreStatus):
             more = str(status.spec.permits + 1)
             self._changing(status, f"give {step.ref.parent.id} more permits", *_define(status, more))
 
@@ -126,13 +130,16 @@ class Remedies:
         """Add the command that ends a lease. Its holder continues, and learns of the loss at its next renewal."""
         kind, name = held.ref.kind, held.ref.target
         if held.actor in self._graph.obstacles:  # without its lease, its app might yet start
-            command = f"kubectl -n {held.ref.namespace} delete pod {shlex.quote(held.actor)}"
+            namespace, pod = held.lease.namespace or held.ref.namespace, held.lease.pod or held.actor
+            command = f"kubectl -n {namespace} delete pod {shlex.quote(pod)}"
             self.found[command] = Remedy(f"mend what keeps {held.actor} from starting, or end it", command)
         elif kind == Kind.ONCE:
             self._add(f"end the run of {held.holder}{when}", "once", "fail", name, "--holder", shlex.quote(held.holder))
         else:
             deployment = deployment_of(held.lease.pod)
-            again = f", which deployment/{deployment} holds as long as it runs" if deployment else ""
+            again = (
+                f", which deployment/{deployment}{of_guest(held.lease)} holds as long as it runs" if deployment else ""
+            )
             self._add(
                 f"end {held.holder}'s lease of {held.ref.id}{again}{when}",
                 kind.lower(),
@@ -141,12 +148,26 @@ class Remedies:
                 *_operand(held.holder),
             )
 
+    def _raising_cap(self, wait: Wait) -> None:
+        """Add the command for a cap that has room for a wait."""
+        status = cast("SemaphoreStatus", self._graph.statuses[wait.ref])
+        needed = self._graph.caps[wait.ref].used[wait.namespace] + (wait.place.permits if wait.place else 1)
+        raised = replace(status, spec=replace(status.spec, max_per_namespace=needed))
+        text = f"let each namespace use more of {wait.ref.parent.id} (maxPerNamespace)"
+        self._changing(status, text, *_define(raised, str(status.spec.permits)))
+
     # --------------------------------------------------------------------- a wait
 
     def of_waits(self, waits: Iterable[Wait]) -> None:
         """Add the ways out for each object that is waited for."""
-        for ref in dict.fromkeys(wait.ref for wait in waits):
-            self.of_object(ref)
+        for wait in waits:
+            if self._graph.is_passed(wait):
+                for held in self._graph.held_in(wait.ref, wait.namespace)[:2]:
+                    self._freeing(held, ", if it is gone or stuck")
+            else:
+                self.of_object(wait.ref)
+            if self._graph.is_capped(wait):
+                self._raising_cap(wait)
 
     def of_object(self, ref: ObjectRef) -> None:
         """Add the ways to free or open an object."""
@@ -238,7 +259,7 @@ def _operand(name: str) -> tuple[str, ...]:
 def _define(status: SemaphoreStatus, permits: str) -> tuple[str, ...]:
     """Return the arguments that change a semaphore's permits and keep the rest."""
     shown = status.spec.to_dict()
-    terms = [word for name, option in _TERMS.items() if shown.get(name) for word in (option, shown[name])]
+    terms = [word for name, option in _TERMS.items() if shown.get(name) for word in (option, str(shown[name]))]
     terms += ["--keyed"] if status.spec.keyed else []
     labels = [word for key, value in status.labels.items() for word in ("-l", shlex.quote(f"{key}={value}"))]
     return ("semaphore", "create", status.name, "--permits", permits, *terms, *labels)

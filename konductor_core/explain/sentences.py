@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
+from konductor_core.explain.caps import cap_of
 from konductor_core.explain.graph import is_lock, terms
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
@@ -20,16 +21,20 @@ if TYPE_CHECKING:
     from konductor_core.explain.deadlock import Deadlock, Step
     from konductor_core.explain.graph import Held, Part, Wait, WaitGraph
     from konductor_core.flows.obstacles import Obstacle
+    from konductor_core.models import Holder
     from konductor_core.models.gate import GateStatus
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
     "ahead",
     "amount",
+    "by_namespace",
     "deadlocked",
+    "elsewhere",
     "hindered",
     "holding",
     "named",
+    "of_guest",
     "reason",
     "standing",
     "taking_part",
@@ -64,6 +69,27 @@ def amount(kind: str, permits: int, mode: str) -> str:
     return f"to {mode}" if kind == Kind.RWMUTEX else counted(permits, "permit")
 
 
+def elsewhere(namespace: str, text: str) -> str:
+    """Return a sentence about one namespace for the users of another."""
+    return f"in namespace {namespace}: {text}"
+
+
+def of_guest(lease: Holder) -> str:
+    """Return the words that follow the name of a guest's pod or Deployment; nothing for other holders."""
+    return f" of namespace {lease.namespace}" if lease.namespace else ""
+
+
+def by_namespace(status: PermitStatus, most: int = NAMES_SHOWN) -> str:
+    """Describe the use of the largest namespaces: `team-a 2 of 2 (3 waiting), team-b 1 of 2`."""
+    cap, more = cap_of(status), len(status.namespaces) - most
+    return ", ".join(
+        f"{each.namespace} {each.in_use}"
+        + (f" of {cap}" if cap else "")
+        + (f" ({each.waiting} waiting)" if each.waiting else "")
+        for each in status.namespaces[:most]
+    ) + (f" and {more} more" if more > 0 else "")
+
+
 def waiting(graph: WaitGraph, wait: Wait, *, with_reason: bool = True) -> str:
     """Describe a wait: its holder, object, duration and reason."""
     age = about(max(0, graph.now_ms - wait.since_ms))
@@ -90,9 +116,23 @@ def _asking(graph: WaitGraph, wait: Wait) -> str:
     elif isinstance(status, SemaphoreStatus):
         facts.append("the semaphore is paused, so it gives none")
     next_up = "it is to run it next" if wait.ref.kind == Kind.ONCE else "it is next"
-    turn = next_up if place.position == 1 else f"it is number {place.position} of {status.waiting} in the queue"
-    facts.append(turn + (f", with priority {place.priority}" if place.priority else ""))
-    return "; ".join(facts)
+    first = graph.caps[wait.ref].next if wait.ref in graph.caps else 1
+    turn = next_up if place.position == first else f"it is number {place.position} of {status.waiting} in the queue"
+    turn += f", with priority {place.priority}" if place.priority else ""
+    if graph.is_capped(wait):
+        facts.append(_at_cap(graph, wait))
+    return "; ".join([*facts, turn + (", and other namespaces pass it" if graph.is_passed(wait) else "")])
+
+
+def _at_cap(graph: WaitGraph, wait: Wait) -> str:
+    """Describe what a waiter's namespace uses of its cap, and by which holders."""
+    cap, status = graph.caps[wait.ref], cast("SemaphoreStatus", graph.statuses[wait.ref])
+    used, holders = cap.used[wait.namespace], cap.holders[wait.namespace]
+    state = "is at its cap" if used >= cap.permits else "has too little left of its cap"
+    how = "started" if status.spec.window_ms is not None else f"held by {named(holders)}" if holders else "in use"
+    return (
+        f"namespace {wait.namespace or status.namespace} {state}, with {used} of {counted(cap.permits, 'permit')} {how}"
+    )
 
 
 def _starts(status: SemaphoreStatus) -> str:
@@ -113,9 +153,10 @@ def ahead(graph: WaitGraph, wait: Wait) -> str:
     text = f"{wait.holder} has stood before it for {age}" + (f" and wants {wants}" if wants else "")
     if place.priority:
         text += f", with priority {place.priority}"
+    none = "no request of its namespace" if graph.is_passed(wait) else "no request"
     if terms(status).policy == "Backfill":
-        return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so no request may pass it any more"
-    return f"{text}; turns are taken in order, so no request may pass it"
+        return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so {none} may pass it any more"
+    return f"{text}; turns are taken in order, so {none} may pass it"
 
 
 def holding(graph: WaitGraph, held: Held) -> str:
@@ -123,7 +164,7 @@ def holding(graph: WaitGraph, held: Held) -> str:
     lease = held.lease
     share = amount(held.ref.kind, lease.permits, lease.mode)
     what = f"{share} of {held.ref.id}" if held.ref.kind == Kind.SEMAPHORE else f"{held.ref.id} {share}".rstrip()
-    where = f" (pod {lease.pod})" if lease.pod and not held.holder.startswith(lease.pod) else ""
+    where = f" (pod {lease.pod}{of_guest(lease)})" if lease.pod and not held.holder.startswith(held.actor) else ""
     age = about(max(0, graph.now_ms - lease.since_ms))
     if lease.pending and lease.uid and not lease.node:
         return f"{held.holder}{where} was granted {what} {age} ago, and its pod has not started yet"
@@ -137,7 +178,7 @@ def holding(graph: WaitGraph, held: Held) -> str:
 def _until(graph: WaitGraph, held: Held) -> str:
     lease = held.lease
     if lease.expires_ms is None:
-        gone = f", or pod {lease.pod} is gone" if lease.uid and lease.pod else ""
+        gone = f", or pod {lease.pod}{of_guest(lease)} is gone" if lease.uid and lease.pod else ""
         return f"the lease has no end: it lasts until it is released{gone}"
     left = about(max(0, lease.expires_ms - graph.now_ms))
     return f"the lease expires in {left}, " + ("and was renewed so far" if held.renewed else "unless it is renewed")
@@ -258,10 +299,11 @@ def _step(step: Step) -> str:
     head = f"{step.wait.root} waits for {step.wait.ref.id}"
     if step.ref != step.wait.ref:
         head += f", which needs {step.ref.id}"
+    cap = f" (namespace {step.wait.namespace or step.ref.namespace} is at its cap)" if step.at_cap else ""
     return (
         head
         + {
-            "holds": f", which {step.blocker} {'runs' if step.ref.kind == Kind.ONCE else 'holds'}",
+            "holds": f", which {step.blocker} {'runs' if step.ref.kind == Kind.ONCE else 'holds'}{cap}",
             "ahead": f" behind {step.blocker}",
             "missing": f", where {step.blocker} has not arrived",
             "member": f", of which {step.blocker} is a member",

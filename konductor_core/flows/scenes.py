@@ -6,7 +6,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.errors import InvalidInput, NotFound
+from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadable
+from konductor_core.flows.guests import hosts
 from konductor_core.flows.objects import events, list_objects
 from konductor_core.flows.obstacles import Obstacle, parse
 from konductor_core.flows.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
@@ -19,7 +20,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from konductor_core.models import Listener, Status, Waiter
 
-__all__ = ["OBJECTS_READ", "Awaited", "Scene", "read_awaited", "read_object", "read_scene"]
+__all__ = ["OBJECTS_READ", "Awaited", "Scene", "read_awaited", "read_hosts", "read_object", "read_scene"]
 
 OBJECTS_READ: Final = 2_000
 """The limit of objects that are read. `Scene.unread` counts the others."""
@@ -85,6 +86,26 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
         history = yield from events(ObjectKeys(namespace, each.kind, each.name, each.key), ITEMS_READ, None)
         turned_away |= {event.who: each.ref for event in history if event.type == "waited"}
     return Scene(namespace, tuple(statuses), awaited, unread, turned_away)
+
+
+def read_hosts(guest: str, what: str = "") -> Flow[list[Scene]]:
+    """Read the shared namespaces that a guest has access to, except those that Redis refuses this user.
+
+    `what` may name an object that comes first. Raises `Unavailable`.
+    """
+    scenes = []
+    for host in (yield from hosts(guest)):
+        first = None
+        with suppress(InvalidInput):
+            first = ObjectRef.parse(what, host)
+        try:
+            scenes.append((yield from read_scene(host, first)))
+        except Unreadable:  # all its guests write there, and none may keep another from explaining its own namespace
+            scenes.append(Scene(host, (), unread=1))
+        except Unavailable as error:
+            if error.passing or not error.answered:
+                raise
+    return scenes
 
 
 def read_object(ref: ObjectRef, named: str = "") -> Flow[tuple[list[Status], int]]:

@@ -9,6 +9,7 @@ from koncli.output.tables import event_facts, labels_text
 from koncli.output.views import view_of
 from koncli.ui.views.load import chart
 from koncli.ui.views.shares import glance, share_of
+from konductor_core.explain.caps import cap_of
 from konductor_core.explain.explanation import explain_in
 from konductor_core.explain.graph import failures
 from konductor_core.explain.sentences import amount, reason
@@ -53,6 +54,8 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status], runnable: Callabl
         "status": status,
         "glance": status and glance(state, status),
         "fields": [] if status is None else _fields(status),
+        "namespaces": status.namespaces if isinstance(status, PermitStatus) else (),
+        "cap": cap_of(status),
         "holders": _holders(status),
         "waiters": [(wait, reason(state.graph, wait)) for wait in state.graph.waiting_for(ref)[:ROWS_SHOWN]],
         "waiting": waiting,

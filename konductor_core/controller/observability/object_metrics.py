@@ -14,6 +14,7 @@ from konductor_core.models import (
     BarrierStatus,
     GateStatus,
     LeaseStatus,
+    NamespaceUse,
     OnceStatus,
     PermitStatus,
     SemaphoreStatus,
@@ -35,6 +36,10 @@ LABELS: Final = ("namespace", "name")
 OBJECT: Final = ("kind", *LABELS)
 """Labels of a metric that several kinds share."""
 
+NAMESPACES_SHOWN: Final = 20
+OTHERS: Final = "_other"
+"""Holders name their namespaces themselves. So an object has series for the busiest only, and the sum of the others."""
+
 _LEASED: Final = (*LEASED, Kind.ONCE)
 _LEASED_GAUGES: Final = {
     "holders": "Leases that are held.",
@@ -51,6 +56,7 @@ _LEASED_COUNTERS: Final = {
 _GAUGES: Final = {
     "semaphore_permits": "Permits of a semaphore.",
     "semaphore_in_use": "Permits that are in use.",
+    "semaphore_max_per_namespace": "The most permits that one namespace may use.",
     **{f"{kind.key}_{name}": text for kind in _LEASED for name, text in _LEASED_GAUGES.items()},
     "barrier_expected": "Arrivals that a barrier expects.",
     "barrier_needed": "Arrivals that open the barrier: its quorum if it has one.",
@@ -69,6 +75,14 @@ _GAUGES: Final = {
     "gate_failed": "1 if the gate has failed.",
     "gate_by_hand": "1 if the gate was opened or closed manually.",
 }
+_BY_NAMESPACE: Final = {
+    f"{kind.key}_namespace_{name}": text
+    for kind in _LEASED
+    for name, text in (
+        ("in_use", "Permits or leases that a namespace uses."),
+        ("waiting", "Queued requests of a namespace."),
+    )
+}
 _COUNTERS: Final = {
     **{f"{kind.key}_{name}": text for kind in _LEASED for name, text in _LEASED_COUNTERS.items()},
     **{f"{kind.key}_waited_seconds": "Total time that requests have waited." for kind in _LEASED},
@@ -83,7 +97,13 @@ def _values(status: Status) -> dict[str, float]:
     """Return the metrics of a snapshot by their names without the prefix."""
     match status:
         case SemaphoreStatus():
-            return {"semaphore_permits": status.spec.permits, "semaphore_in_use": status.in_use, **_leased(status)}
+            cap = {"semaphore_max_per_namespace": most} if (most := status.spec.max_per_namespace) else {}
+            return {
+                "semaphore_permits": status.spec.permits,
+                "semaphore_in_use": status.in_use,
+                **cap,
+                **_leased(status),
+            }
         case LeaseStatus():
             return {"lease_transitions": status.transitions, **_leased(status)}
         case OnceStatus():
@@ -132,6 +152,18 @@ def _leased(status: PermitStatus) -> dict[str, float]:
     return {f"{status.kind.key}_{name}": value for name, value in values.items()}
 
 
+def _namespaces(status: Status | None) -> list[NamespaceUse]:
+    """Return the use of the busiest namespaces, and what is left of the totals as that of `OTHERS`."""
+    if not isinstance(status, PermitStatus):
+        return []
+    rows = nlargest(NAMESPACES_SHOWN, status.namespaces, key=lambda each: each.in_use + each.waiting)
+    if len(rows) < len(status.namespaces):
+        total = status.in_use if isinstance(status, SemaphoreStatus) else status.holders_total
+        in_use, waiting = total - sum(each.in_use for each in rows), status.waiting - sum(each.waiting for each in rows)
+        rows.append(NamespaceUse(namespace=OTHERS, in_use=in_use, waiting=waiting))
+    return rows
+
+
 class ObjectMetrics:
     """Collector of the metrics of objects. `limit` is the number of objects of each kind with metrics of their own."""
 
@@ -139,6 +171,7 @@ class ObjectMetrics:
         self._limit = limit
         self._stalls = stalls
         self._values: dict[ObjectRef, dict[str, float]] = {}
+        self._namespaces: dict[ObjectRef, list[NamespaceUse]] = {}
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Store the metrics of an object's snapshot, or remove them if it is None."""
@@ -146,10 +179,15 @@ class ObjectMetrics:
             self._values.pop(key, None)
         else:
             self._values[key] = _values(status)
+        if rows := _namespaces(status):
+            self._namespaces[key] = rows
+        else:
+            self._namespaces.pop(key, None)
 
     def clear(self) -> None:
         """Remove the metrics of all objects."""
         self._values.clear()
+        self._namespaces.clear()
 
     def summary(self) -> Mapping[str, int]:
         """Return the number of known objects of each kind."""
@@ -177,6 +215,10 @@ class ObjectMetrics:
         families |= {
             name: CounterMetricFamily(f"konductor_{name}", text, labels=LABELS) for name, text in _COUNTERS.items()
         }
+        families |= {
+            name: GaugeMetricFamily(f"konductor_{name}", text, labels=(*LABELS, "holder_namespace"))
+            for name, text in _BY_NAMESPACE.items()
+        }
         counted: Tally[str] = Tally()
         for key in self._in_turns():
             counted[key.kind] += 1
@@ -185,6 +227,10 @@ class ObjectMetrics:
             for name, value in self._values[key].items():
                 present = self._stalls.waited(key) if name.endswith("_longest_wait_seconds") else 0
                 families[name].add_metric((key.namespace, key.name), max(value, present))
+            for each in self._namespaces.get(key, ()):
+                labels, prefix = (key.namespace, key.name, each.namespace), f"{Kind(key.kind).key}_namespace"
+                families[f"{prefix}_in_use"].add_metric(labels, each.in_use)
+                families[f"{prefix}_waiting"].add_metric(labels, each.waiting)
         yield from families.values()
         for name, text, waits in (
             ("stalled", "Time for which requests have waited without any progress there.", self._stalls.stalled()),

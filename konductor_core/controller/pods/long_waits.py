@@ -102,7 +102,7 @@ class LongWaits:
         room = EVENTS_AT_ONCE
         for wait in sorted(graph.waits(), key=lambda each: each.since_ms):
             seconds, is_defined = _seconds(graph, wait), wait.ref in graph.statuses
-            pod = self._view.pod(ObjectRef("Pod", graph.namespace, wait.pod))
+            pod = self._pod_of(wait)
             if pod is None or seconds < (LONG if is_defined else LONG_IF_UNDEFINED):
                 continue
             mark = wait.request, int(seconds * SECOND // REPEAT)
@@ -111,8 +111,15 @@ class LongWaits:
             if mark not in told:
                 room -= 1
                 text = sentences.waiting(graph, wait)
+                text = sentences.elsewhere(graph.namespace, text) if wait.namespace else text
                 await self._notices.tell(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
             known.add(mark)
+
+    def _pod_of(self, wait: Wait) -> Pod | None:
+        """Return the pod that waits. A holder may claim any namespace, so that of a guest must be invited."""
+        if wait.namespace and not self._view.invites(wait.ref.namespace, wait.namespace):
+            return None
+        return self._view.pod(ObjectRef("Pod", wait.namespace or wait.ref.namespace, wait.pod))
 
     async def _report_refusal(self, namespace: str) -> None:
         """Tell the pods that cannot start why, while Redis refuses writes."""

@@ -185,21 +185,24 @@ class Konductor:
         """Explain why a request waits. `what` is an object like `semaphore/x`, or the name of a pod or holder.
 
         The result's `to_dict()` is the JSON of `koncli explain`. Reads at most 2,000 objects of the namespace. Raises
-        `NotFound` for a name under which nothing is held, awaited or has arrived.
+        `NotFound` for a name under which nothing is held, awaited or has arrived. Also looks in the namespaces that
+        are shared with this one.
         """
-        from konductor_core.explain.explanation import explain, ref_of
+        from konductor_core.explain.explanation import ref_of
+        from konductor_core.explain.hosts import explain_with_hosts
 
         scene = self.driver.run(flows.scenes.read_scene(self.namespace, ref_of(what, self.namespace)))
-        return explain(scene, what)
+        return explain_with_hosts(scene, self.driver.run(flows.scenes.read_hosts(self.namespace, what)), what)
 
     def stuck(self) -> Overview:
         """Return everything in the namespace that waits, the worst first, with deadlocks on top.
 
         The result's `to_dict()` is the JSON of `koncli explain` without an argument. Reads as much as `explain` does.
         """
-        from konductor_core.explain.overview import overview
+        from konductor_core.explain.hosts import overview_with_hosts
 
-        return overview(self.driver.run(flows.scenes.read_scene(self.namespace)))
+        scene = self.driver.run(flows.scenes.read_scene(self.namespace))
+        return overview_with_hosts(scene, self.driver.run(flows.scenes.read_hosts(self.namespace)))
 
     def close(self) -> None:
         """Close all connections. Leases are not renewed any more."""
