@@ -42,6 +42,7 @@ from konductor_core.controller.pods.pod_watch import PodWatch
 from konductor_core.controller.pods.reclaim import Reclaim
 from konductor_core.controller.pods.scheduling_gates import SchedulingGates
 from konductor_core.controller.tenants.disabled_users import DisabledUsers
+from konductor_core.controller.tenants.guests import Guests
 from konductor_core.controller.tenants.network import RedisPolicy
 from konductor_core.controller.tenants.quotas import Quotas
 from konductor_core.controller.tenants.tenancy import ConnectionSecrets
@@ -142,9 +143,18 @@ class Controller:
         self.obstacles = Obstacles(view, api, store, notices, self.stalls)
         self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
         self.functions = FunctionLoader(self._redis, store, view)
+        self._compose_tenants()
+        self.sweep = Sweep(view, api, store, self.faults, add=add, interval=settings.resync_ms / 1000)
+        self.leader = Leader(store, self._redis, self._work)
+        view.resources.listeners.append(self._resource_changed)
+
+    def _compose_tenants(self) -> None:
+        settings, view, api, store, notices = self._settings, self.view, self.api, self.store, self._notices
         usage, policy = Usage(self.redis_users), RedisPolicy(api, settings.redis.namespace, settings.redis_policy)
         disabled = DisabledUsers(view, self.redis_users, policy, notices=notices, metrics=self.metrics)
         self.quotas = Quotas(api, usage, disabled, settings)
+        users = self.redis_users if settings.tenancy == "isolated" else None
+        guests = Guests(view, api, store, users, disabled=disabled, faults=self.faults, notices=notices)
         self.connection_secrets = ConnectionSecrets(
             view,
             api,
@@ -152,15 +162,13 @@ class Controller:
             self.redis_users,
             policy,
             tls=self.redis_tls,
+            guests=guests,
             clear=usage.clear,
             notices=notices,
             settings=settings.redis,
             tenancy=settings.tenancy,
             scripts=settings.script_rights,
         )
-        self.sweep = Sweep(view, api, store, self.faults, add=add, interval=settings.resync_ms / 1000)
-        self.leader = Leader(store, self._redis, self._work)
-        view.resources.listeners.append(self._resource_changed)
 
     async def run(self) -> None:
         """Run all parts. Raises `OSError` if the port is in use."""

@@ -14,6 +14,8 @@ from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE
 from konductor_core.values.identity import Kind
 from tests.cli.running import Cli
+from tests.controller.emulation import pods
+from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import secret
@@ -93,6 +95,21 @@ async def test_the_controller_can_be_rolled_back_and_upgraded_again_while_locks_
                 await controller.ended()
     with any_server.client(decode_responses=True) as admin:
         assert len(admin.function_list(library="konductor_*")) > 1 + (release != FIRST), "the reserve, and each version"
+
+
+async def test_the_controller_of_the_release_leaves_the_lease_of_a_living_guest(past, any_server, tmp_path, monkeypatch):
+    async with Stage(any_server.url) as stage:
+        await warehouse(stage)
+        monkeypatch.setenv("PYTHONPATH", past)
+        async with process(stage, tmp_path):
+            await until_shown(stage)
+            await guest(stage, "etl")
+            await pods.new(stage, "p", "Succeeded", namespace="warehouse")
+            uid = await pods.new(stage, "local", namespace="warehouse")
+            await pods.acquire(stage, "local", pod="local", uid=uid, keys=S)
+            await until_shown(stage, "@etl/p", "local")
+            await pods.delete(stage, "local", "warehouse")
+            await until_shown(stage, "@etl/p")
 
 
 async def test_a_pod_with_the_koncli_of_the_release_works_after_the_upgrade(past, fresh_server, tmp_path, monkeypatch):

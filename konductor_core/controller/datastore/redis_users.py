@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, Self
@@ -13,10 +14,12 @@ from konductor_core.drivers.aio import AsyncDriver
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.drivers.fleet import Fleet
 from konductor_core.errors import KonductorError
-from konductor_core.storage import acl
+from konductor_core.storage import acl, keys
 from konductor_core.values.guests import USER_PREFIX
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from konductor_core.settings.config import Settings
 
 __all__ = ["NoRights", "RedisUsers", "namespace_of", "user_of"]
@@ -38,6 +41,10 @@ def namespace_of(user: str) -> str:
     return user.removeprefix(USER_PREFIX) if user.startswith(USER_PREFIX) else ""
 
 
+def _sends_scripts(found: list[dict[str, Any]]) -> bool:
+    return any("+eval" in user["commands"].split() for user in found)
+
+
 class RedisUsers:
     """Creates Redis users on every server, and disables them.
 
@@ -51,6 +58,7 @@ class RedisUsers:
         self.driver = AsyncDriver(settings)
         self.fleet = Fleet(settings, self.driver)
         self._is_replicated = settings.redis.topology != "cluster"
+        self._writing = asyncio.Lock()  # a user is read, and then written
         self._errors: dict[str, str] = {}
         self._current: set[str] | None = None  # the servers that have answered each command since `outdated`
 
@@ -62,25 +70,64 @@ class RedisUsers:
         await self.fleet.close()
         await self.driver.close()
 
-    async def create(self, namespace: str, password: str, *, keep_former: bool = False, scripts: bool = False) -> None:
+    async def create(
+        self,
+        namespace: str,
+        password: str,
+        *,
+        keep_former: bool = False,
+        scripts: bool = False,
+        hosts: Collection[str] = (),
+    ) -> None:
         """Create a namespace's user, or reset its rights and password.
 
-        `keep_former` keeps earlier passwords valid. With `scripts`, the user may still send scripts. One that is
-        disabled stays so.
+        `keep_former` keeps earlier passwords valid. With `scripts`, the user may still send scripts. `hosts` are the
+        shared namespaces that it has access to. One that is disabled stays so.
         """
-        found = await self._found(namespace)
-        known = found[:1] if self._is_replicated else found  # a replica may have missed a change
-        state = "off" if any("off" in user["flags"] for user in known) else "on"
-        digests = {sha256(password.encode()).hexdigest()}  # keeps the password out of command logs
-        if keep_former:  # also on a server that has lost them
-            digests |= {digest for user in found for digest in user["passwords"]}
+        async with self._writing:
+            found = await self._found(namespace)
+            digests = {sha256(password.encode()).hexdigest()}  # keeps the password out of command logs
+            if keep_former:  # also on a server that has lost them
+                digests |= {digest for user in found for digest in user["passwords"]}
+            await self._write(namespace, found, digests, hosts, scripts=scripts)
+
+    async def set_hosts(self, namespace: str, hosts: Collection[str]) -> None:
+        """Give a namespace's user, if it has one, access to exactly these shared namespaces."""
+        async with self._writing:
+            found = await self._found(namespace)
+            if known := self._trusted(found):
+                digests = {digest for user in known for digest in user["passwords"]}
+                await self._write(namespace, found, digests, hosts, scripts=_sends_scripts(known))
+
+    async def hosts(self) -> set[tuple[str, frozenset[str]]]:
+        """Return each namespace with a user and the others that this has access to, as any server has them."""
+        return {
+            (name, frozenset(keys.namespace_of(word) for word in words if word.startswith("~")) - {name, ""})
+            for _, user, *words in await self._listed()
+            if (name := namespace_of(user))
+        }
+
+    async def _write(
+        self, namespace: str, found: list[dict[str, Any]], digests: set[str], hosts: Collection[str], *, scripts: bool
+    ) -> None:
+        """Replace a user in one command, so that it never lacks a right that it keeps."""
+        state = "off" if any("off" in user["flags"] for user in self._trusted(found)) else "on"
+        shared = [word for host in sorted(hosts) for word in acl.keys_and_channels(host)]
         words = ("reset", state, *(f"#{digest}" for digest in digests), *acl.tenant(namespace, scripts=scripts))
-        await self._run("ACL", "SETUSER", user_of(namespace), *words)
+        await self._run("ACL", "SETUSER", user_of(namespace), *words, *shared)
         await self._save()
+
+    def _trusted(self, found: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Return a user as the masters have it: a replica may have missed a change."""
+        return found[:1] if self._is_replicated else found
+
+    async def _listed(self) -> list[list[str]]:
+        """Return the words of each user's rule on each server."""
+        return [line.split() for found in (await self._run("ACL", "LIST")).values() for line in found]
 
     async def sends_scripts(self, namespace: str) -> bool:
         """Return whether a namespace's user may send scripts on any server."""
-        return any("+eval" in user["commands"].split() for user in await self._found(namespace))
+        return _sends_scripts(await self._found(namespace))
 
     async def _found(self, namespace: str) -> list[dict[str, Any]]:
         """Return a namespace's user as each server has it."""
@@ -89,23 +136,26 @@ class RedisUsers:
 
     async def delete(self, namespace: str) -> None:
         """Delete a namespace's user; the servers close its connections."""
-        await self._run("ACL", "DELUSER", user_of(namespace))
+        async with self._writing:
+            await self._run("ACL", "DELUSER", user_of(namespace))
         await self._save()
 
     async def disable(self, namespace: str) -> None:
         """Close all connections of a namespace's user, and let it open none."""
-        await self._run("ACL", "SETUSER", user_of(namespace), "off")
+        async with self._writing:
+            await self._run("ACL", "SETUSER", user_of(namespace), "off")
         await self._run("CLIENT", "KILL", "USER", user_of(namespace))
         await self._save()
 
     async def enable(self, namespace: str) -> None:
         """Let a disabled user log in again."""
-        await self._run("ACL", "SETUSER", user_of(namespace), "on")
+        async with self._writing:
+            await self._run("ACL", "SETUSER", user_of(namespace), "on")
         await self._save()
 
     async def disabled(self) -> set[str]:
         """Return the namespaces whose user is disabled on any server."""
-        lines = [line.split() for found in (await self._run("ACL", "LIST")).values() for line in found]
+        lines = await self._listed()
         return {name for _, user, state, *_ in lines if state == "off" and (name := namespace_of(user))}
 
     async def namespaces(self) -> set[str]:

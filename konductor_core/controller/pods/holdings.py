@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING
 
 from konductor_core.flows import parked
 from konductor_core.models import PermitStatus
+from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
+    from konductor_core.models import Holder, Waiter
     from konductor_core.models.objects import Status
 
 __all__ = ["Holding", "Holdings", "is_complete"]
@@ -33,24 +35,31 @@ class Holding:
     request: str = ""
 
     @property
+    def is_nameless(self) -> bool:
+        """Tell if this is a lease whose pod can be found only by its uid."""
+        return bool(self.uid and self.token and not self.pod.name)
+
+    @property
     def is_shared_name(self) -> bool:
         """Tell if a later pod of the same name would have the same holder name, and so take over the lease."""
-        return _base_of(self.holder) == self.holder
+        return _base_of(self.holder) == split_guest(self.holder)[1]
 
 
 def _base_of(holder: str) -> str:
-    """Return a holder's name without the suffixes that distinguish pods of one host name and processes of one pod."""
-    return holder.partition("/")[0] or holder
+    """Return a holder's name without a guest's namespace, and without the suffixes of processes and host names."""
+    name = split_guest(holder)[1]
+    return name.partition("/")[0] or name
 
 
 class Holdings:
     """Index of everything that is held or queued, by object and by pod, from the latest snapshots.
 
-    `names` has the names of pods by uid, for leases that only record the uid.
+    `pods` has the known pods of all namespaces by uid. `is_shared` tells if a namespace has guests.
     """
 
-    def __init__(self) -> None:
-        self.names: dict[str, str] = {}
+    def __init__(self, is_shared: Callable[[str], bool]) -> None:
+        self.pods: dict[str, ObjectRef] = {}
+        self._is_shared = is_shared
         self._by_key: dict[ObjectRef, frozenset[Holding]] = {}
         self._by_pod: dict[ObjectRef, set[Holding]] = {}
 
@@ -63,6 +72,12 @@ class Holdings:
     def of(self, pod: ObjectRef) -> tuple[Holding, ...]:
         """Return what pods of this name hold and wait for."""
         return tuple(self._by_pod.get(pod, ()))
+
+    def is_at(self, wait: Holding, uid: str) -> bool:
+        """Tell if the pod with a uid has to be where a request's name says, and cannot be in another namespace."""
+        if uid in self.pods:
+            return self.pods[uid] == wait.pod
+        return wait.pod.namespace != wait.key.namespace or not self._is_shared(wait.key.namespace)
 
     def update(self, key: ObjectRef, status: Status | None) -> tuple[frozenset[Holding], frozenset[Holding]]:
         """Apply a snapshot, or None for a deleted object; return the new and the ended holdings.
@@ -86,23 +101,30 @@ class Holdings:
         return after - before, before - after
 
     def _found(self, key: ObjectRef, status: PermitStatus) -> frozenset[Holding]:
-        def pod(name: str) -> ObjectRef:
-            return ObjectRef("Pod", key.namespace, name)
-
         leases = {
-            Holding(key, each.holder, pod(each.pod or self._name(each.uid, each.holder)), each.uid, token=each.token)
+            Holding(key, each.holder, self._pod_of(key, each, each.uid), each.uid, token=each.token)
             for each in status.holders
         }
         waits = {
-            Holding(key, each.holder, pod(each.pod), uid, request=each.request)
-            if (uid := parked.pod_of(each.request))
-            else Holding(key, each.holder, pod(_base_of(each.holder)), "", request=each.request)
+            Holding(key, each.holder, self._pod_of(key, each, uid), uid, request=each.request)
             for each in status.waiters
+            for uid in [parked.pod_of(each.request)]
         }
         return frozenset(leases | waits)
 
-    def _name(self, uid: str, holder: str) -> str:
-        return self.names.get(uid, "") if uid else _base_of(holder)
+    def _pod_of(self, key: ObjectRef, entry: Holder | Waiter, uid: str) -> ObjectRef:
+        """Return the pod of a lease or a request, without a name if only a search by its uid can find it.
+
+        The namespace in a holder's name counts only where guests are expected. And there, a name without one may still
+        be a guest's, with a client of an earlier release.
+        """
+        if uid in self.pods:
+            return self.pods[uid]
+        is_shared = self._is_shared(key.namespace)
+        name = entry.pod or ("" if uid else _base_of(entry.holder))
+        if bool(entry.namespace) != is_shared and (uid or entry.namespace):
+            return ObjectRef("Pod", key.namespace, "")
+        return ObjectRef("Pod", entry.namespace or key.namespace, name)
 
 
 def is_complete(status: PermitStatus) -> bool:

@@ -132,7 +132,7 @@ class LostLeases:
         """Note the losses that an event of an object's history means."""
         key = key._replace(key=event.key or "")
         if event.type == "lost" and (pod := self._pod(pod_of_loss(event.detail or "") or "")):
-            if key in self._held.get(pod.uid, ()):
+            if key in self._held.get(pod.uid, ()) and key.namespace in _namespaces_of(pod):
                 self._lose(pod, key)
             else:
                 log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, key.id)
@@ -179,7 +179,12 @@ def _must_go(pod: Pod) -> bool:
 
 
 def _acquires(pod: Pod, key: ObjectRef) -> bool:
-    return any(each.ref(key.namespace) == key for each in _wanted(pod).acquires)
+    return any(each.ref(pod.key.namespace) == key for each in _wanted(pod).acquires)
+
+
+def _namespaces_of(pod: Pod) -> set[str]:
+    """Return the namespaces in which a pod's keeper holds leases. Its uid is known to all guests of a shared one."""
+    return {pod.key.namespace, _wanted(pod).acquire_namespace}
 
 
 def _wanted(pod: Pod) -> Coordination:

@@ -17,12 +17,13 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import InvalidInput, KonductorError, Unavailable
+from konductor_core.errors import InvalidInput, KonductorError, NotShared, Unavailable
 from konductor_core.flows import parked
 from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.durations import MINUTE, SECOND, about
+from konductor_core.values.guests import holder_in, not_shared
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -73,6 +74,11 @@ class _Asker:
     is_ready: bool = False
     reported: set[str] = field(default_factory=set)
 
+    @property
+    def namespace(self) -> str:
+        """The namespace of its objects."""
+        return self.request.objects[0].namespace
+
 
 class PodPermits:
     """Asks for unscheduled pods, in the order in which they were created.
@@ -86,7 +92,9 @@ class PodPermits:
         self._notices = notices
         self._on_news = on_news
         self._askers: defaultdict[str, dict[str, _Asker]] = defaultdict(dict)
-        """The pods of each namespace by their UIDs."""
+        """The pods that ask in each namespace, by their UIDs."""
+        self._asks_in: dict[str, str] = {}
+        """The namespace in which each pod asks, by its UID."""
         self._left: defaultdict[str, list[AcquireRequest]] = defaultdict(list)
         """Requests of pods that have ended."""
         self._queue: WorkQueue[str] = WorkQueue(
@@ -98,6 +106,7 @@ class PodPermits:
     async def run(self) -> None:
         """Ask and send heartbeats until cancelled, first for the pods of the replica that was active before."""
         self._askers.clear()
+        self._asks_in.clear()
         self._left.clear()
         self._active = True
         try:
@@ -107,20 +116,20 @@ class PodPermits:
         finally:
             self._active = False
 
-    def state(self, pod: ObjectRef, uid: str) -> str:
+    def state(self, uid: str) -> str:
         """Return the state of a pod's request as of the last heartbeat; empty if it is not known yet."""
-        asker = self._asker(pod.namespace, uid)
+        asker = self._asker(uid)
         return asker.state if asker else ""
 
-    def ask(self, pod: ObjectRef, uid: str) -> None:
+    def ask(self, uid: str) -> None:
         """Queue the request of a pod, because all its waits have ended."""
-        if (asker := self._asker(pod.namespace, uid)) and asker.state == Code.ABSENT:
+        if (asker := self._asker(uid)) and asker.state == Code.ABSENT:
             asker.is_ready = True
             self._look(asker)
 
     def hear(self, namespace: str, uid: str) -> None:
         """Look at the request of a pod, because a message names it. Any pod of the namespace can send one."""
-        if (asker := self._asker(namespace, uid)) and asker.state not in {Code.ABSENT, TAKEN}:
+        if (asker := self._asker(uid)) and asker.namespace == namespace and asker.state not in {Code.ABSENT, TAKEN}:
             self._look(asker)
 
     def look_at_all(self) -> None:
@@ -129,32 +138,40 @@ class PodPermits:
             for uid in askers:
                 self.hear(namespace, uid)
 
-    def _asker(self, namespace: str, uid: str) -> _Asker | None:
-        return self._askers[namespace].get(uid) if namespace in self._askers else None
+    def _asker(self, uid: str) -> _Asker | None:
+        return self._askers[self._asks_in[uid]][uid] if uid in self._asks_in else None
 
     def _look(self, asker: _Asker) -> None:
         asker.due = 0.0
-        self._queue.add(asker.pod.key.namespace)
+        self._queue.add(asker.namespace)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if not self._active:
             return
-        askers = self._askers[key.namespace]
-        if before is not None and before.uid in askers:
+        if before is not None and (asker := self._asker(before.uid)):
             if after is None or after.uid != before.uid or after.deleting or after.ended:
-                self._left[key.namespace].append(askers.pop(before.uid).request)
-                self._queue.add(key.namespace)
+                self._forget(asker, cancels=self._is_invited(asker) or asker.state in {Code.QUEUED, Code.GRANTED})
             elif after.phase == "Running":
-                del askers[after.uid]
+                self._forget(asker, cancels=False)
             else:
-                askers[after.uid].pod = after
+                asker.pod = after
                 if before.gates != after.gates:  # from now on it may ask, or must be scheduled in time
-                    self.hear(key.namespace, after.uid)
-                    if askers[after.uid].is_ready:
-                        self.ask(key, after.uid)
-        if after is not None and after.uid not in askers and (asker := _asker_for(after)):
-            askers[after.uid] = asker
-            self._queue.add(key.namespace)
+                    self.hear(asker.namespace, after.uid)
+                    if asker.is_ready:
+                        self.ask(after.uid)
+        if after is not None and after.uid not in self._asks_in and (asker := _asker_for(after)):
+            self._askers[asker.namespace][after.uid], self._asks_in[after.uid] = asker, asker.namespace
+            self._queue.add(asker.namespace)
+
+    def _forget(self, asker: _Asker, *, cancels: bool) -> None:
+        del self._askers[asker.namespace][asker.pod.uid], self._asks_in[asker.pod.uid]
+        if cancels:
+            self._left[asker.namespace].append(asker.request)
+            self._queue.add(asker.namespace)
+
+    def _is_invited(self, asker: _Asker) -> bool:
+        """Tell if the controller may use its own rights for a pod, whose annotations can change after admission."""
+        return self._view.invites(asker.namespace, asker.pod.key.namespace)
 
     async def _work(self, namespace: str) -> float | None:
         """Cancel, ask and send heartbeats for the pods of a namespace; return the seconds until the next of them."""
@@ -184,7 +201,13 @@ class PodPermits:
             asker.due = inf
             return
         try:
+            if not self._is_invited(asker):
+                raise not_shared(asker.namespace, asker.pod.key.namespace)
             code = await self._store.run(parked.ask(asker.request))
+        except NotShared as error:
+            asker.due = self._now() + TOGETHER
+            await self._report(asker, "AcquireFailed", f"cannot acquire {asker.request.what}: {error}; {error.hint}")
+            return
         except Unavailable:
             raise
         except KonductorError as error:
@@ -266,13 +289,13 @@ def _asker_for(pod: Pod) -> _Asker | None:
     if mode != "schedule" or pod.phase not in {"", "Pending"} or pod.deleting:
         return None
     try:
-        wanted = pod.coordination
+        wanted, home = pod.coordination, pod.key.namespace
         if not wanted.acquires:
             return None
         request = parked.request_for(
-            tuple(keys_of(each.ref(pod.key.namespace)) for each in wanted.acquires),
+            tuple(keys_of(each.ref(home)) for each in wanted.acquires),
             tuple(each.permits for each in wanted.acquires),
-            wanted.holder_of(pod.key.name, pod.uid),
+            holder_in(wanted.acquire_namespace or home, home, wanted.holder_of(pod.key.name, pod.uid)),
             pod=pod.key.name,
             uid=pod.uid,
             ttl_ms=wanted.ttl_ms,

@@ -64,7 +64,7 @@ class Reclaim:
         self._store = store
         self._faults = faults
         self._sweep_interval = sweep_interval
-        self._holdings = Holdings()
+        self._holdings = Holdings(view.is_shared)
         self._seen_alive: set[Holding] = set()
         self._unwatched: dict[ObjectRef, str] = {}
         """Pods that are not in the view: the uid that the API had for each when it was asked, the latest last."""
@@ -77,7 +77,7 @@ class Reclaim:
             group=attrgetter("namespace"),
             outages=(Unavailable, ApiUnavailable),
         )
-        self._holdings.names = {pod.uid: pod.key.name for pod in view.pods.items.values()}
+        self._holdings.pods = {pod.uid: pod.key for pod in view.pods.items.values()}
         view.pods.listeners.append(self._pod_changed)
 
     async def run(self) -> None:
@@ -106,16 +106,16 @@ class Reclaim:
         else:
             self._incomplete.discard(key)
         for each in new:
-            if not each.pod.name:
+            if each.is_nameless:
                 self._wanted.set()
-            elif not self._is_alive(each):
+            elif each.pod.name and not self._is_alive(each):
                 self._queue.add(each.pod)  # it has ended, or is not watched, or there is none
             elif not each.uid and each.token:
                 self._seen_alive.add(each)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if after is not None:
-            self._holdings.names[after.uid] = key.name
+            self._holdings.pods[after.uid] = key
         replaced = before is not None and after is not None and before.uid != after.uid
         if (after is None or after.ended or replaced) and self._holdings.of(key):
             self._queue.add(key)
@@ -142,22 +142,22 @@ class Reclaim:
                 self.note(key, await self._store.read(key, holders=ALL_HOLDERS))
         nameless = []
         for each in self._holdings:
-            if not each.pod.name:
+            if each.is_nameless:
                 nameless.append(each)
-            elif self._is_suspect(each):
+            elif each.pod.name and self._is_suspect(each):
                 self._queue.add(each.pod)
         for pod in tuple(islice(self._unwatched, ASKED_AGAIN)):
             self._queue.add(pod)
         if nameless:
             await self._end_nameless(nameless)
         known = {pod.uid for pod in self._view.pods.items.values()} | {each.uid for each in self._holdings}
-        self._holdings.names = {uid: name for uid, name in self._holdings.names.items() if uid in known}
+        self._holdings.pods = {uid: pod for uid, pod in self._holdings.pods.items() if uid in known}
 
     async def _end_nameless(self, leases: list[Holding]) -> None:
         """End those leases whose pod's uid no running pod of the cluster has."""
         pods = await self._api.list("Pod", Pod.of)
-        alive = {pod.uid: pod.key.name for pod in pods if not pod.ended}
-        self._holdings.names |= {each.uid: alive[each.uid] for each in leases if each.uid in alive}
+        alive = {pod.uid: pod.key for pod in pods if not pod.ended}
+        self._holdings.pods |= {each.uid: alive[each.uid] for each in leases if each.uid in alive}
         for each in leases:
             async with self._faults.contained(each.key.namespace, f"cannot release a lease of {each.key.id}"):
                 if each.uid not in alive:
@@ -213,5 +213,5 @@ class Reclaim:
 
     async def _end_wait(self, wait: Holding, pod: Pod | None) -> None:
         uid = await self._store.run(upkeep.waiter_uid(wait.key.namespace, wait.request))
-        if uid and self._is_over(replace(wait, uid=uid), pod):
+        if uid and self._holdings.is_at(wait, uid) and self._is_over(replace(wait, uid=uid), pod):
             await self._store.run(upkeep.abandon(keys_of(wait.key), wait.holder, wait.request))

@@ -128,12 +128,12 @@ class SchedulingGates:
         pod = self._waiting.get(key)
         if pod is None:
             return None
-        acquires, state = bool(pod.wanted.acquires), self.permits.state(key, pod.uid)
+        acquires, state = bool(pod.wanted.acquires), self.permits.state(pod.uid)
         if not acquires or state == Code.ABSENT:  # else the waits had ended before the pod asked
             closed = [wait for wait in pod.wanted.waits if not await self._is_open(key, pod, wait)]
             if closed:
                 return await self._report_late(key, pod, closed)
-            self.permits.ask(key, pod.uid)
+            self.permits.ask(pod.uid)
         if not acquires or state == Code.GRANTED:
             await self._remove_gate(key, pod)
         return None

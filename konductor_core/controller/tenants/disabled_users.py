@@ -12,7 +12,7 @@ from konductor_core.values.durations import DAY, SECOND, to_text
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from konductor_core.controller.datastore.redis_users import RedisUsers
     from konductor_core.controller.observability.events import Notices
@@ -52,6 +52,11 @@ class DisabledUsers:
         self._metrics = metrics
         self._disabled: set[str] = set()
         self._breaks: dict[str, _Break] = {}
+        self.listeners: list[Callable[[], None]] = []
+        """Each is called when a user has been disabled or enabled."""
+
+    def __contains__(self, namespace: str) -> bool:
+        return namespace in self._disabled
 
     def __bool__(self) -> bool:
         """Tell if any user is disabled."""
@@ -115,6 +120,8 @@ class DisabledUsers:
 
     async def _refuse(self) -> None:
         """Close the network to these namespaces: connections that do not log in count as well."""
+        for listener in self.listeners:
+            listener()
         try:
             await self._policy.refuse(self._disabled)
         except ApiError as error:

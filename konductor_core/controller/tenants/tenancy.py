@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
 from konductor_core.controller.datastore.redis_users import NoRights, user_of
 from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.tenants.guests import Access, Guests
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Table, moment_ms
 from konductor_core.controller.work_queue import WorkQueue
@@ -33,6 +34,7 @@ from konductor_core.pods.annotations import (
     CONTROLLER,
     ENABLED_LABEL,
     FORMER_UNTIL,
+    GUESTS,
     MIN_REPLICAS_KEY,
     ROTATE,
     SENTINEL_KEYS,
@@ -42,10 +44,11 @@ from konductor_core.pods.annotations import (
 )
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.durations import HOUR, SECOND, rfc3339, to_ms
+from konductor_core.values.guests import listed
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping
+    from collections.abc import Awaitable, Callable, Collection, Mapping
 
     from konductor_core.controller.datastore.redis_tls import RedisTls
     from konductor_core.controller.datastore.redis_users import RedisUsers
@@ -92,14 +95,20 @@ class _Login(NamedTuple):
 
 
 class _Seen(NamedTuple):
-    """A Secret as its watch has shown it: the namespace and the version, but not the content."""
+    """A Secret as its watch has shown it: the namespace and the version, but not the content.
+
+    `access` is None for a Secret that others have created.
+    """
 
     key: str
     version: str
+    access: Access | None
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> _Seen:
-        return cls(body["metadata"]["namespace"], body["metadata"]["resourceVersion"])
+        version = body["metadata"]["resourceVersion"]
+        access = Access(listed(_annotations(body).get(GUESTS)), version) if _is_ours(body) else None
+        return cls(body["metadata"]["namespace"], version, access)
 
 
 class ConnectionSecrets:
@@ -114,6 +123,7 @@ class ConnectionSecrets:
         policy: RedisPolicy,
         *,
         tls: RedisTls,
+        guests: Guests,
         clear: Callable[[str], Awaitable[None]],
         notices: Notices,
         settings: Settings,
@@ -126,6 +136,7 @@ class ConnectionSecrets:
         self._users = users
         self._policy = policy
         self._tls = tls
+        self._guests = guests
         self._clear = clear
         self._notices = notices
         self._settings = settings
@@ -138,8 +149,6 @@ class ConnectionSecrets:
         self._queue: WorkQueue[str] = WorkQueue(self._work, workers=4, outages=(Unavailable, ApiUnavailable, NoRights))
         self._secrets: Table[str, _Seen] = Table()
         self._secrets.listeners.append(self._secret_changed)
-        scope = Scope("Secret", fields=f"metadata.name={CONNECTION_SECRET}")
-        self._watch = Reflector(api, scope, self._secrets, _Seen.of)
         self.problem = ""
         """Why namespaces cannot be connected, for the status of this replica; else empty."""
         view.resources.listeners.append(self._resource_changed)
@@ -147,6 +156,19 @@ class ConnectionSecrets:
 
     async def run(self) -> None:
         """Create and repair until cancelled."""
+        scope = Scope("Secret", fields=f"metadata.name={CONNECTION_SECRET}")
+        watch = Reflector(self._api, scope, self._secrets, _Seen.of)
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(watch.run())
+                await watch.synced.wait()  # the Secrets list the guests whose users must keep their access
+                self._guests.adopt()
+                tasks.create_task(self._guests.run())
+                await self._keep_up()
+        finally:
+            watch.forget()
+
+    async def _keep_up(self) -> None:
         self._reported.clear()
         self._logins.clear()  # another replica may have created others meanwhile
         self._uids = await self._store.run(upkeep.users(self._store.system))
@@ -156,7 +178,6 @@ class ConnectionSecrets:
             self._queue.add(namespace)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._queue.run())
-            tasks.create_task(self._watch.run())
             authority = self._tls.authority
             while True:
                 await asyncio.sleep(USERS_INTERVAL)
@@ -180,12 +201,21 @@ class ConnectionSecrets:
         if key.namespace not in self._logins:
             self._queue.add(key.namespace)
 
-    def _secret_changed(self, namespace: str, _before: _Seen | None, _after: _Seen | None) -> None:
+    def _secret_changed(self, namespace: str, _before: _Seen | None, after: _Seen | None) -> None:
+        access = after.access if after else None
+        self._guests.note(namespace, access)
         if namespace in self._logins:
             self._queue.add(namespace)
+        self._add_guests(access.guests if access else ())
 
-    def _namespace_changed(self, name: str, _before: Namespace | None, _after: Namespace | None) -> None:
+    def _namespace_changed(self, name: str, _before: Namespace | None, after: Namespace | None) -> None:
         self._queue.add(name)
+        self._add_guests(after.guests if after else ())
+
+    def _add_guests(self, guests: Collection[str]) -> None:
+        for guest in guests:
+            if guest not in self._logins:
+                self._queue.add(guest)
 
     async def _work(self, namespace: str) -> float | None:
         """Create or repair one namespace's user and Secret; return the seconds until the next check, or None."""
@@ -196,7 +226,8 @@ class ConnectionSecrets:
         if found is None:
             self._queue.forget(namespace)
             return None
-        if not self._view.is_in_use(namespace, ENABLED_LABEL):
+        is_leaving = namespace in self._secrets.items and bool(self._guests.hosts_of(namespace))
+        if not (self._view.is_in_use(namespace, ENABLED_LABEL) or is_leaving):
             return RARELY * SECRETS_INTERVAL if namespace in self._logins else None
         try:
             await self._repair(namespace, uid)
@@ -332,8 +363,8 @@ class ConnectionSecrets:
             log.debug("cannot check the Redis users: %s", error)
 
     async def _create_user(self, namespace: str, login: _Login) -> None:
-        keep_former = login.former_until_ms > 0
-        await self._users.create(namespace, login.password, keep_former=keep_former, scripts=login.scripts)
+        keep_former, hosts = login.former_until_ms > 0, self._guests.hosts_of(namespace)
+        await self._users.create(namespace, login.password, keep_former=keep_former, scripts=login.scripts, hosts=hosts)
 
     async def _report(self, namespace: str, reason: str, message: str, uid: str = "") -> None:
         if self._reported.get(namespace) != message:

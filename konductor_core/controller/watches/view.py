@@ -12,7 +12,8 @@ from konductor_core.controller.watches.containers import Containers
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
 from konductor_core.models import SPECS
-from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, COORDINATED_LABEL, MIRROR_LABEL, TRUE
+from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, COORDINATED_LABEL, FALSE, MIRROR_LABEL, TRUE
+from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, moment_ms
 
@@ -214,6 +215,7 @@ class Namespace:
     """A namespace. Nothing can be created in one that is `ending`. A later one of the same name has another `uid`.
 
     `gates_from` is the annotation that lists the namespaces whose gates may refer to this one, or None without it.
+    `shared_with` is the one that invites other namespaces, the `guests`, to use its objects.
     """
 
     kind: ClassVar = "Namespace"
@@ -224,18 +226,23 @@ class Namespace:
     labels: Mapping[str, str]
     ending: bool
     gates_from: str | None
+    shared_with: str = ""
+    guests: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Namespace:
         """Return the namespace in an answer of the API."""
         metadata = body["metadata"]
+        annotations = metadata.get("annotations") or {}
         return cls(
             key=metadata["name"],
             uid=metadata.get("uid", ""),
             version=metadata.get("resourceVersion", ""),
             labels=dict(metadata.get("labels") or {}),
             ending=bool(metadata.get("deletionTimestamp")),
-            gates_from=(metadata.get("annotations") or {}).get(GATES_FROM),
+            gates_from=annotations.get(GATES_FROM),
+            shared_with=annotations.get(SHARED_WITH, ""),
+            guests=listed(annotations.get(SHARED_WITH)) - {metadata["name"]},
         )
 
 
@@ -296,6 +303,20 @@ class Resources(Table[ObjectRef, Resource]):
         super().put(key, value, silently=silently)
 
 
+class Namespaces(Table[str, Namespace]):
+    """The namespaces. `invitations` counts for each guest the namespaces that are shared with it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.invitations: Counter[str] = Counter()
+
+    def put(self, key: str, value: Namespace | None, *, silently: bool = False) -> None:
+        """Store a namespace, or remove it if `value` is None. `silently` calls no listeners."""
+        self.invitations -= Counter(self.items[key].guests if key in self.items else ())
+        self.invitations.update(value.guests if value else ())
+        super().put(key, value, silently=silently)
+
+
 @dataclass(slots=True)
 class View:
     """All tables. `synced` is true once everything was listed and the watches report all changes.
@@ -306,7 +327,7 @@ class View:
     resources: Resources = field(default_factory=Resources)
     pods: Table[ObjectRef, Pod] = field(default_factory=Table)
     workloads: Table[ObjectRef, Workload] = field(default_factory=Table)
-    namespaces: Table[str, Namespace] = field(default_factory=Table)
+    namespaces: Namespaces = field(default_factory=Namespaces)
     synced: bool = False
 
     def has_connected_pod(self, before_ms: int, namespace: str = "") -> bool:
@@ -329,7 +350,10 @@ class View:
         return self.pods.items.get(key)
 
     def namespaces_in_use(self, label: str) -> set[str]:
-        """Return the namespaces with a resource of Konductor or with `label` set to "true", except ending ones."""
+        """Return the namespaces with a resource of Konductor, with `label` set to "true", or with an invitation.
+
+        Ending ones are left out.
+        """
         return {name for name in self.namespaces.items if self.is_in_use(name, label)}
 
     def is_in_use(self, namespace: str, label: str) -> bool:
@@ -337,7 +361,17 @@ class View:
         found = self.namespaces.items.get(namespace)
         if found is None or found.ending:
             return False
-        return namespace in self.resources.counts or found.labels.get(label) in TRUE
+        switch = found.labels.get(label)
+        is_sharing = bool(found.shared_with) or namespace in self.namespaces.invitations
+        return namespace in self.resources.counts or switch in TRUE or (is_sharing and switch not in FALSE)
+
+    def is_shared(self, namespace: str) -> bool:
+        """Tell if a namespace invites others."""
+        return namespace in self.namespaces.items and bool(self.namespaces.items[namespace].guests)
+
+    def invites(self, host: str, guest: str) -> bool:
+        """Tell if pods of `guest` may use the objects of `host`: it is their own namespace, or shared with theirs."""
+        return host == guest or (host in self.namespaces.items and guest in self.namespaces.items[host].guests)
 
     def is_ending(self, namespace: str) -> bool:
         """Tell if a namespace is being deleted or does not exist."""

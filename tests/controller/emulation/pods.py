@@ -18,18 +18,20 @@ if TYPE_CHECKING:
 __all__ = ["acquire", "delete", "end", "job", "new", "uid_of"]
 
 
-def uid_of(stage: Stage, name: str) -> str:
-    found = stage.api.get_object(PODS, "etl", name)
+def uid_of(stage: Stage, name: str, namespace: str = "etl") -> str:
+    found = stage.api.get_object(PODS, namespace, name)
     assert found is not None, f"there is no pod {name}"
     return str(found["metadata"]["uid"])
 
 
-async def new(stage: Stage, name: str, phase: str = "Running", *, labelled: bool = True, **body: Any) -> str:
-    """Create a pod in the namespace `etl` and return its uid. By default it has the label of the webhook."""
+async def new(
+    stage: Stage, name: str, phase: str = "Running", *, labelled: bool = True, namespace: str = "etl", **body: Any
+) -> str:
+    """Create a pod and return its uid. By default it has the label of the webhook."""
     labels = {COORDINATED_LABEL: "true"} if labelled else {}
     metadata = {"labels": labels, **body.pop("metadata", {})}
-    await stage.api.add(PODS, name, "etl", **{"metadata": metadata, "spec": {}, "status": {"phase": phase}, **body})
-    return uid_of(stage, name)
+    await stage.api.add(PODS, name, namespace, **{"metadata": metadata, "spec": {}, "status": {"phase": phase}, **body})
+    return uid_of(stage, name, namespace)
 
 
 async def end(stage: Stage, name: str, phase: str = "Succeeded", finished: str = "") -> None:
@@ -40,8 +42,8 @@ async def end(stage: Stage, name: str, phase: str = "Succeeded", finished: str =
     await stage.api._send("PATCH", f"/api/v1/namespaces/etl/pods/{name}", {"status": status})
 
 
-async def delete(stage: Stage, name: str) -> None:
-    await stage.api._send("DELETE", f"/api/v1/namespaces/etl/pods/{name}", None)
+async def delete(stage: Stage, name: str, namespace: str = "etl") -> None:
+    await stage.api._send("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}", None)
 
 
 async def job(stage: Stage, name: str, completions: int | None) -> dict[str, Any]:
