@@ -63,7 +63,8 @@ def mutate(request: Request, defaults: Defaults, job: PodJob = NO_JOB) -> Verdic
         injection = inject(request.object, defaults, job)
     except InvalidInput as error:
         return Verdict(refusal=error.message)
-    return Verdict(warnings=injection.warnings, patch=tuple(difference(request.object, injection.pod)))
+    patch = tuple(difference(request.object, injection.pod))
+    return Verdict(warnings=injection.warnings, patch=patch, wanted=injection.wanted)
 
 
 def validate(request: Request, defaults: Defaults) -> Verdict:

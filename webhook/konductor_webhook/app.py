@@ -24,7 +24,7 @@ from konductor_webhook.cluster import ApiError
 from konductor_webhook.configuration import MUTATE, VALIDATE
 from konductor_webhook.environment import PodJob
 from konductor_webhook.review import Verdict, answer, read
-from konductor_webhook.templates import TEMPLATES, coordination, is_known
+from konductor_webhook.templates import TEMPLATES, acquire_namespace, coordination, is_known
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -153,7 +153,13 @@ class Server:
         if self.objects is not None:
             with suppress(InvalidInput):
                 defaults = replace(defaults, windows=await self.objects.with_window(request.namespace, request.object))
-        return mutate(request, defaults, job)
+        verdict = mutate(request, defaults, job)
+        if self.objects is not None and verdict.wanted is not None:
+            try:
+                await self.objects.check_sharing(request.namespace, verdict.wanted)
+            except InvalidInput as error:
+                return Verdict(refusal=error.message)
+        return verdict
 
     async def _with_limits(self, request: Request) -> Defaults:
         """Return the defaults with the limits of the request's namespace."""
@@ -176,13 +182,21 @@ class Server:
         return verdict
 
     async def _with_references(self, objects: Objects, request: Request, verdict: Verdict) -> Verdict:
-        """Add warnings about the objects that a new or changed template names."""
+        """Add warnings about the objects that a new or changed template names, or refuse it if they are not shared.
+
+        A workload whose invitation was withdrawn can still be changed, for example suspended.
+        """
         where = TEMPLATES[request.kind]
         if request.operation == "DELETE" or is_known(where, request.object, request.old):
             return verdict
-        found = await objects.warnings(
-            request.namespace, coordination(where, request.object), {**request.object, "kind": where.kind}
-        )
+        wanted = coordination(where, request.object)
+        try:
+            await objects.check_sharing(request.namespace, wanted)
+            found = await objects.warnings(request.namespace, wanted, {**request.object, "kind": where.kind})
+        except InvalidInput as error:
+            if acquire_namespace(where, request.old) != wanted.acquire_namespace:
+                return Verdict(refusal=f"{'.'.join(where.template)}: {error.message}")
+            found = [f"its new pods are refused: {error.message}"]
         return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {each}" for each in found)))
 
     async def _defaults_in(self, request: Request) -> Defaults:

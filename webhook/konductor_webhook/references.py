@@ -15,6 +15,7 @@ from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
 from konductor_webhook.cluster import ApiError
 from konductor_webhook.limits import Limits, limits_of
+from konductor_webhook.sharing import refuse_spanning, refuse_uninvited
 
 if TYPE_CHECKING:
     from konductor_core.pods.coordination import Coordination, Target
@@ -44,6 +45,7 @@ class Objects:
         """Return those semaphores with a window that the pod acquires, like `semaphore/api`."""
         values = Values(mapping(mapping(pod, "metadata"), "annotations", "metadata."))
         acquired = values.targets_with_amounts(Annotation.ACQUIRE_SEMAPHORE, Kind.SEMAPHORE)
+        namespace = values.namespace(Annotation.ACQUIRE_NAMESPACE) or namespace
         refs = [ObjectRef(Kind.SEMAPHORE, namespace, name, key) for (name, key), _ in acquired]
         return frozenset([ref.id for ref in refs if await self._has_window(ref.parent)])
 
@@ -60,6 +62,26 @@ class Objects:
         self._windows[ref] = monotonic() + KEPT, known
         return known
 
+    async def check_sharing(self, namespace: str, wanted: Coordination) -> None:
+        """Raise `InvalidInput` unless pods of a namespace can acquire in the other one that they name.
+
+        Nothing is cached, so that a withdrawn invitation counts at once. Without an answer of the API, Redis decides.
+        """
+        if wanted.acquire_namespace in {"", namespace}:
+            return
+        refs = [*dict.fromkeys(each.ref(namespace).parent for each in wanted.acquires)][:NAMED]
+        try:
+            refuse_uninvited(wanted, namespace, await self._cluster.namespace(wanted.acquire_namespace))
+            shared = await self._existing(refs) if len(refs) > 1 else set()
+            own = [ref._replace(namespace=namespace) for ref in refs if shared and ref not in shared]
+            refuse_spanning(wanted, namespace, shared | await self._existing(own))
+        except ApiError as error:
+            log.warning("namespace %s: %s; its guests are admitted without a check", wanted.acquire_namespace, error)
+
+    async def _existing(self, refs: list[ObjectRef]) -> set[ObjectRef]:
+        documents = await asyncio.gather(*map(self._cluster.object, refs))
+        return {ref for ref, document in zip(refs, documents, strict=True) if document}
+
     async def warnings(self, namespace: str, wanted: Coordination, workload: Json) -> list[str]:
         """Return a warning for each object that does not exist, or that cannot give the pods what they ask for."""
         named = {each.ref(namespace).parent: each for each in (*wanted.waits, *wanted.arrives, *wanted.acquires)}
@@ -72,32 +94,40 @@ class Objects:
                 log.warning("%s: %s; the template is checked without it", ref, error)
 
         await asyncio.gather(*map(read, [*named][:NAMED]))
-        found = [self._warning(ref, named[ref], wanted.run, documents[ref]) for ref in named if ref in documents]
-        specs = [_spec_only(ref, each) for ref, each in documents.items() if each and ref.kind == Kind.SEMAPHORE]
+        found = [
+            self._warning(ref, namespace, named[ref], wanted.run, documents[ref]) for ref in named if ref in documents
+        ]
+        specs = [
+            _spec_only(ref, namespace, each) for ref, each in documents.items() if each and ref.kind == Kind.SEMAPHORE
+        ]
         if specs and not any(found):
             said = check_alone(workload)
             found = [each for each in check_alone(workload, specs) if each not in said]
         return [each for each in found if each]
 
     @staticmethod
-    def _warning(ref: ObjectRef, target: Target, run: str, document: Json | None) -> str:
+    def _warning(ref: ObjectRef, namespace: str, target: Target, run: str, document: Json | None) -> str:
+        name = ref.relative_to(namespace)
         if document is None:
-            return f"{ref.id} does not exist yet: apply its manifest, or correct the name"
+            return f"{name} does not exist yet: apply its manifest, or correct the name"
         spec = mapping(document, "spec")
         if spec.get("keyed") and not (target.key or (run and target.kind.opens)):
             instead = f", or the pods a run with {Annotation.RUN}" if target.kind.opens else ""
-            return f"{ref.id} is keyed: give it a key, like {ref.name}/KEY{instead}"
+            return f"{name} is keyed: give it a key, like {ref.name}/KEY{instead}"
         if target.key and not spec.get("keyed"):
-            return f"{ref.id} is not keyed: leave out the key"
+            return f"{name} is not keyed: leave out the key"
         permits, wanted = spec.get("permits"), getattr(target, "permits", 0)
         if ref.kind == Kind.SEMAPHORE and isinstance(permits, int) and 0 < permits < wanted:
-            return f"asks for {wanted} permits of {ref.id}, which has {permits}: the pod would fail"
+            return f"asks for {wanted} permits of {name}, which has {permits}: the pod would fail"
+        if isinstance(cap := spec.get("maxPerNamespace"), int) and 0 < cap < wanted:
+            return f"asks for {wanted} permits of {name}, which has {cap} for each namespace: the pod would fail"
         return ""
 
 
-def _spec_only(ref: ObjectRef, document: Json) -> Json:
+def _spec_only(ref: ObjectRef, namespace: str, document: Json) -> Json:
     """Return an object as a manifest has it, without what the cluster has added."""
-    return {"apiVersion": API_VERSION, "kind": ref.kind, "metadata": {"name": ref.name}, "spec": document.get("spec")}
+    metadata = {"name": ref.name} | ({} if ref.namespace == namespace else {"namespace": ref.namespace})
+    return {"apiVersion": API_VERSION, "kind": ref.kind, "metadata": metadata, "spec": document.get("spec")}
 
 
 class NamespaceLimits:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from konductor_core.errors import InvalidInput, quoted
@@ -14,6 +14,7 @@ from konductor_core.values.shapes import mapping, text
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from konductor_core.pods.coordination import Coordination
     from konductor_core.values.shapes import Json
 
 __all__ = ["Request", "Verdict", "answer", "difference", "read"]
@@ -44,11 +45,15 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The answer. A `refusal` is the reason to deny the request; `patch` has the operations of a JSON Patch."""
+    """The answer. A `refusal` is the reason to deny the request; `patch` has the operations of a JSON Patch.
+
+    `wanted` is the coordination of a pod that is admitted.
+    """
 
     refusal: str | None = None
     warnings: tuple[str, ...] = ()
     patch: tuple[dict[str, Any], ...] = ()
+    wanted: Coordination | None = field(default=None, compare=False)
 
 
 def read(body: bytes) -> Request:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from konductor_core.values.shapes import Json
     from konductor_webhook.containers import Defaults
 
-__all__ = ["TEMPLATES", "Template", "coordination", "inspect", "is_known", "misplaced"]
+__all__ = ["TEMPLATES", "Template", "acquire_namespace", "coordination", "inspect", "is_known", "misplaced"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +86,12 @@ def coordination(where: Template, document: Json) -> Coordination:
     metadata = mapping(_at(document, where.template), "metadata")
     labels, annotations = (mapping(metadata, each, "metadata.") for each in ("labels", "annotations"))
     return Coordination.from_annotations(TemplateVariables(labels, annotations, _ANY_TIME).replaced())
+
+
+def acquire_namespace(where: Template, document: Json) -> str:
+    """Return the namespace in which a template's pods acquire, as it is written; nothing for their own."""
+    annotations = mapping(mapping(_at(document, where.template), "metadata"), "annotations", "metadata.")
+    return str(annotations.get(Annotation.ACQUIRE_NAMESPACE, "")).strip()
 
 
 _ANY_TIME: Final = datetime(2000, 1, 1, tzinfo=UTC)
