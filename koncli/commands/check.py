@@ -38,7 +38,7 @@ def check(app: App, files: tuple[str, ...]) -> None:
     from konductor_core.check.pipeline import read_parts
 
     parts = [part for source, text in read_texts(files) for part in read_parts(text, source)]
-    report = examine(parts)
+    report = examine(parts, app.flags.namespace)
     for warning in report.warnings:
         message(warning)
     app.out.show(report.to_dict, lambda: "\n".join(map(str, report.findings)), [report.answer])
@@ -46,11 +46,14 @@ def check(app: App, files: tuple[str, ...]) -> None:
         sys.exit(EXIT_CODES[report.answer])
 
 
-def examine(parts: list[Part]) -> Report:
-    """Return what the webhook would refuse of these documents, or else what can never finish."""
+def examine(parts: list[Part], namespace: str | None = None) -> Report:
+    """Return what the webhook would refuse of these documents, or else what can never finish.
+
+    `namespace` is that of `-n`.
+    """
     from konductor_core.check.check import Report, check
     from konductor_core.check.findings import Finding
-    from konductor_core.check.pipeline import Pipeline
+    from konductor_core.check.pipeline import Pipeline, home_of
     from konductor_core.models.manifests import is_of_other_group
     from konductor_webhook.admit import review
     from konductor_webhook.containers import Defaults
@@ -66,4 +69,4 @@ def examine(parts: list[Part]) -> Report:
         for part in parts
         if is_of_other_group(part.body)
     ]
-    return Report(tuple(refused)) if refused else check(Pipeline.read(parts))
+    return Report(tuple(refused)) if refused else check(Pipeline.read(parts, home_of(parts, namespace)))

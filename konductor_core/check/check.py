@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.check import latches, locks
+from konductor_core.check import latches, locks, sharing
 from konductor_core.check.findings import Search
 from konductor_core.check.pipeline import Part, Pipeline
 from konductor_core.values.durations import MINUTE
@@ -19,6 +19,9 @@ __all__ = ["Report", "check", "check_alone"]
 
 _CAUSES: Final = (
     latches.refused,
+    sharing.misspelled,
+    sharing.uninvited,
+    sharing.spanning,
     latches.undefined,
     locks.too_few_permits,
     latches.too_few_arrivals,
@@ -66,7 +69,7 @@ def check(pipeline: Pipeline) -> Report:
 def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()) -> list[str]:
     """Return what can never finish in one workload, or in an update of it.
 
-    `known` are documents of its objects. The others may have any spec.
+    `known` are documents of its objects, those of a shared namespace with its name. The others may have any spec.
     """
     pipeline = Pipeline.read([Part(each, "", 1) for each in (body, *known)])
     named = dict.fromkeys(ref for each in pipeline.workloads for step in each.steps for ref in step.objects)
@@ -77,6 +80,8 @@ def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()
 def _surely_finishes(search: Search) -> bool:
     """Return whether every workload finishes in any order of events, unless a long timeout passes."""
     pipeline = search.pipeline
+    if pipeline.unseen or any(each.hosts and not each.placed for each in pipeline.workloads):
+        return False
     timeouts = [step.timeout_ms for each in pipeline.workloads for step in each.steps if step.blocks]
     timeouts += [each.deadline_ms for each in pipeline.workloads]
     timeouts += [getattr(spec, "timeout_ms", None) for spec in pipeline.objects.values()]

@@ -13,6 +13,7 @@ from konductor_core.check.steps import Step
 from konductor_core.errors import InvalidInput
 from konductor_core.values.amounts import LEASED, MODE_PERMITS, parse_amount
 from konductor_core.values.durations import to_ms
+from konductor_core.values.guests import ONE_NAMESPACE
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import split_key
 from konductor_core.values.references import KeySlip, amount_doubt, key_doubt
@@ -147,8 +148,9 @@ def _call(given: Sequence[str], namespace: str, *, sure: bool) -> Iterator[Step]
         elif len(rest) >= 2:
             ref = ObjectRef(Kind.parse(first), namespace, *split_key(rest[1]))
             yield from _verb(ref, rest[0], rest[2:], words, sure=sure)
-    except InvalidInput:  # not a call for an object, or its name is in a variable
-        return
+    except InvalidInput as error:  # not a call for an object, or its name is in a variable
+        if ONE_NAMESPACE in error.message:
+            yield Step("refused", {}, f"{error.message}: {error.hint}", sure)
 
 
 def _slips(first: str, rest: Sequence[str], words: _Words, *, sure: bool) -> Iterator[Step]:

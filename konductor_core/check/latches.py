@@ -7,19 +7,21 @@ from typing import TYPE_CHECKING
 
 from konductor_core.check.commands import PROGRAM
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
+from konductor_core.check.reach import cap, share
 from konductor_core.errors import did_you_mean
 from konductor_core.explain.sentences import counted, named
 from konductor_core.gates.evaluate import references
 from konductor_core.models import BarrierSpec, GateSpec
+from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.check.findings import Finding, Search
-    from konductor_core.check.pipeline import Pipeline
+    from konductor_core.check.pipeline import Pipeline, Workload
     from konductor_core.check.reach import Reach
-    from konductor_core.values.identity import ObjectRef
+from konductor_core.values.identity import ObjectRef
 
 __all__ = ["cycles", "refused", "too_few_arrivals", "undefined", "unopened"]
 
@@ -40,30 +42,40 @@ def refused(search: Search) -> Iterator[Finding]:
 def undefined(search: Search) -> Iterator[Finding]:
     """Find names of objects that no manifest defines."""
     pipeline = search.pipeline
-    known = {*pipeline.objects, *(each.ref for each in pipeline.workloads)}
+    known, spanning = pipeline.known, set(search.explained)
     namespaces, awaited = {ref.namespace for ref in known}, _awaited(pipeline)
 
-    def unknown(ref: ObjectRef) -> str:
-        return _unknown(ref, known if len(search.explained) <= _GUESSES else set())
+    def unknown(ref: ObjectRef, home: str, *, is_acquired: bool = False) -> str:
+        if is_acquired and (hosts := [each for each in namespaces if ref.parent._replace(namespace=each) in known]):
+            return _elsewhere(ref, home, hosts)
+        return _unknown(ref, home, known if len(search.explained) <= _GUESSES else set())
 
     for workload in pipeline.workloads:
         for step in workload.steps:
             for ref in step.objects if step.verb in _DOES else ():
-                if ref not in known and ref.namespace in namespaces:
+                if ref not in known and ref.namespace in namespaces and ref not in spanning:
                     search.explained.add(ref)
-                    text = f"{workload.ref.id} {_DOES[step.verb]} {unknown(ref)}"
+                    what = unknown(ref, workload.ref.namespace, is_acquired=step.verb == "acquire")
+                    text = f"{workload.ref.id} {_DOES[step.verb]} {what}"
                     yield finding(workload.part, (step.word, ref.name), text, certain=step.sure and not step.on)
     for gate, spec in pipeline.objects.items():
         for ref in references(spec, gate.namespace) if isinstance(spec, GateSpec) else ():
             if ref not in known and ref.namespace in namespaces and ref.kind != "Pod":  # a Job's pods get random names
                 search.explained |= {ref, gate}
-                text = f"{gate.id} waits for {unknown(ref)}"
+                text = f"{gate.id} waits for {unknown(ref, gate.namespace)}"
                 yield finding(pipeline.parts[gate], ("name", ref.name), text, certain=gate in awaited)
 
 
-def _unknown(ref: ObjectRef, known: set[ObjectRef]) -> str:
-    guess = did_you_mean(ref.id, sorted(each.id for each in known if each.kind == ref.kind))
-    return f"{ref.id}, which no manifest defines: {f'did you mean {guess}?' if guess else 'add its manifest'}"
+def _unknown(ref: ObjectRef, home: str, known: set[ObjectRef]) -> str:
+    alike = {each.id: each for each in known if (each.kind, each.namespace) == (ref.kind, ref.namespace)}
+    guess = did_you_mean(ref.id, sorted(alike))
+    remedy = f"did you mean {alike[guess].relative_to(home)}?" if guess else "add its manifest"
+    return f"{ref.relative_to(home)}, which no manifest defines: {remedy}"
+
+
+def _elsewhere(ref: ObjectRef, home: str, hosts: list[str]) -> str:
+    remedy = f"name that with {Annotation.ACQUIRE_NAMESPACE}, or with -n"
+    return f"{ref.relative_to(home)}, which no manifest defines there: it is in namespace {min(hosts)}: {remedy}"
 
 
 def _awaited(pipeline: Pipeline) -> set[ObjectRef]:
@@ -90,7 +102,10 @@ def too_few_arrivals(search: Search) -> Iterator[Finding]:
         if count >= spec.needed or not (count or ref in awaited):
             continue
         search.explained.add(ref)
-        who = {pipeline.workloads[at].ref.id: best.pods(at, number) for at, number in pipeline.sources[ref]}
+        who = {
+            pipeline.workloads[at].ref.relative_to(ref.namespace): best.pods(at, number)
+            for at, number in pipeline.sources[ref]
+        }
         names = named([f"{name} ({pods})" if pods > 1 else name for name, pods in who.items()])
         brought = f"{count} can arrive: {names}" if count else "none of these manifests arrives there"
         certain = ref in awaited and bool(count or not pipeline.opaque)
@@ -112,7 +127,7 @@ def unopened(search: Search) -> Iterator[Finding]:
             if step.verb == "wait" and step.ref not in best.opened and step.ref not in search.explained:
                 search.explained.add(step.ref)
                 what = "runs it" if step.ref.kind == Kind.ONCE else "adds a member to it"
-                text = f"{workload.ref.id} waits for {step.ref.id}, and none of these manifests {what}"
+                text = f"{workload.ref.id} waits for {workload.name_of(step.ref)}, and none of these manifests {what}"
                 yield finding(workload.part, (step.word,), text, certain=step.sure)
 
 
@@ -130,11 +145,22 @@ def cycles(search: Search) -> Iterator[Finding]:
             continue
         reported |= {*found.cycle}
         step = workload.steps[reach.done[at]]
-        text, spec = found.describe(), search.pipeline.objects.get(step.ref)
+        text = f"{workload.ref.id} waits for " + ", which waits for ".join(map(workload.name_of, found.cycle[1:]))
+        spec = search.pipeline.objects.get(step.ref)
         if len(found.cycle) == 3 and isinstance(spec, BarrierSpec):
             most = f"{reach.arrivals(step.ref)} can arrive before it opens: {workload.ref.id} waits for it itself"
-            text = f"{step.ref.id} expects {counted(spec.needed, 'arrival')}, and {most}"
+            text = f"{workload.name_of(step.ref)} expects {counted(spec.needed, 'arrival')}, and {most}"
+            text += _capped(search.pipeline, workload, reach.done[at])
         yield finding(workload.part, (step.word,), text)
+
+
+def _capped(pipeline: Pipeline, workload: Workload, number: int) -> str:
+    """Return the end of a sentence if a `maxPerNamespace` keeps some pods of a gang from getting to a step."""
+    for step in workload.steps[:number]:
+        for ref, permits in step.objects.items() if step.verb == "acquire" else ():
+            if (most := cap(pipeline, ref)) and share(pipeline, ref) < workload.at_once * permits:
+                return f" and holds {workload.name_of(ref)}, which has {most} for each namespace: raise maxPerNamespace"
+    return ""
 
 
 def _missing(pipeline: Pipeline, reach: Reach) -> dict[ObjectRef, list[ObjectRef]]:

@@ -6,12 +6,12 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
-from konductor_core.check.reach import capacity, largest
+from konductor_core.check.reach import cap, capacity, largest, share
 from konductor_core.explain.sentences import named
 from konductor_core.values.durations import to_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from konductor_core.check.findings import Finding, Search
     from konductor_core.check.pipeline import Workload
@@ -22,15 +22,17 @@ __all__ = ["cut_short", "held_forever", "held_in_other_orders", "held_while_wait
 
 
 def too_few_permits(search: Search) -> Iterator[Finding]:
-    """Find requests for more permits than the object has."""
+    """Find requests for more permits than the object has, in all or for each namespace."""
     for workload in search.pipeline.workloads:
         for _, step, ref, permits in _acquires(workload):
             most = largest(search.pipeline, ref)
             if ref not in search.explained and permits > most:
                 search.explained.add(ref)
                 has = f"has {most}" if most else "is paused: it has no permits"
+                if cap(search.pipeline, ref):
+                    has += " for each namespace: ask for fewer, or raise maxPerNamespace"
                 wants = f"{permits} permits" if permits > 1 else "a permit"
-                text = f"{workload.ref.id} asks for {wants} of {ref.id}, which {has}"
+                text = f"{workload.ref.id} asks for {wants} of {workload.name_of(ref)}, which {has}"
                 yield finding(workload.part, (step.word,), text, certain=step.sure)
 
 
@@ -51,11 +53,9 @@ def held_forever(search: Search) -> Iterator[Finding]:
                 users[ref].append((at, number, permits))
     for ref, holders in users.items():
         needed = {at: permits for at, number, permits in holders if number < workloads[at].ready}
-        if sum(workloads[at].needed * permits for at, permits in needed.items()) > capacity(search.pipeline, ref):
+        if found := list(_too_many(search, ref, needed)):
             search.explained.add(ref)
-            names = " and ".join(_pods(workloads[at]) for at in needed)
-            text = f"{names} hold {ref.id} as long as they run, and it cannot be granted to all of them"
-            yield finding(workloads[next(iter(needed))].part, (ref.name,), text)
+            yield from found
             continue
         for at, permits in needed.items():
             yield from _kept_from_new_pods(search, ref, workloads[at], permits)
@@ -63,17 +63,35 @@ def held_forever(search: Search) -> Iterator[Finding]:
             yield from _kept_from_others(search, ref, at, number, permits)
 
 
-def _pods(workload: Workload) -> str:
-    return f"{workload.needed} pods of {workload.ref.id}" if workload.needed > 1 else workload.ref.id
+def _too_many(search: Search, ref: ObjectRef, needed: Mapping[int, int]) -> Iterator[Finding]:
+    """Find workloads that need more permits to be up than there are, in all or for their namespace."""
+    pipeline = search.pipeline
+    holders = [(pipeline.workloads[at], permits) for at, permits in needed.items()]
+    limits = [(holders, capacity(pipeline, ref), "it cannot be granted to all of them")]
+    if most := cap(pipeline, ref):
+        why = f"it has {most} for each namespace: run fewer, or raise maxPerNamespace"
+        limits += [
+            ([each for each in holders if each[0].ref.namespace == namespace], share(pipeline, ref), why)
+            for namespace in {workload.ref.namespace for workload, _ in holders}
+        ]
+    for group, limit, why in limits:
+        if sum(workload.needed * permits for workload, permits in group) > limit:
+            first = group[0][0]
+            names = " and ".join(_pods(workload, first.name_of(workload.ref)) for workload, _ in group)
+            yield finding(first.part, (ref.name,), f"{names} hold {first.name_of(ref)} as long as they run, and {why}")
+
+
+def _pods(workload: Workload, name: str) -> str:
+    return f"{workload.needed} pods of {name}" if workload.needed > 1 else name
 
 
 def _kept_from_new_pods(search: Search, ref: ObjectRef, workload: Workload, permits: int) -> Iterator[Finding]:
     """Find a Deployment whose updates stand still: its old pods hold all permits until new ones are ready."""
-    together = capacity(search.pipeline, ref) // permits
+    together = share(search.pipeline, ref) // permits
     if workload.overlapping and together <= workload.needed:
         text = (
-            f"{workload.ref.id} cannot be updated: its new pods wait for {ref.id}, which the old ones hold "
-            f"until new ones are ready: set maxUnavailable to {workload.pods - together + 1}"
+            f"{workload.ref.id} cannot be updated: its new pods wait for {workload.name_of(ref)}, which the old ones "
+            f"hold until new ones are ready: set maxUnavailable to {workload.pods - together + 1}"
         )
         yield finding(workload.part, (ref.name,), text, certain=False)
 
@@ -81,23 +99,28 @@ def _kept_from_new_pods(search: Search, ref: ObjectRef, workload: Workload, perm
 def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, permits: int) -> Iterator[Finding]:
     """Find the workloads that get no permit once a holder without an end has its own."""
     holder, total = search.pipeline.workloads[at], capacity(search.pipeline, ref)
-    free = total - min(holder.pods, total // permits) * permits
-    holds = f"{holder.ref.id} holds {ref.id} as long as it runs"
+    own = share(search.pipeline, ref)
+    taken = min(holder.pods, own // permits) * permits
+
+    def holds(seen_by: Workload) -> str:
+        return f"{seen_by.name_of(holder.ref)} holds {seen_by.name_of(ref)} as long as it runs"
+
     late: list[Workload] = []
     for other, workload in enumerate(search.pipeline.workloads):
+        room = own if workload.ref.namespace == holder.ref.namespace else total
         for place, step, wanted, amount in _acquires(workload) if other != at else ():
-            if wanted != ref or amount <= free:
+            if wanted != ref or amount <= room - taken:
                 continue
             if number and search.reach(passing={other: (place, workload.pods - 1)}).done[at] < number:
                 continue  # the holder starts only when all of these pods have had their turn
-            if place and amount > total - permits and search.reach(passing={at: (number, 0)}).done[other] < place:
-                text = f"{holds}, and {workload.ref.id} needs it after that has started"
+            if place and amount > room - permits and search.reach(passing={at: (number, 0)}).done[other] < place:
+                text = f"{holds(workload)}, and {workload.ref.id} needs it after that has started"
                 yield finding(workload.part, (ref.name,), text, certain=step.sure)
             else:
                 late.append(workload)
     if late:
-        ids = list(dict.fromkeys(each.ref.id for each in late))
-        text = f"{holds}, and {named(ids)} {'needs' if len(ids) == 1 else 'need'} it, too"
+        ids = list(dict.fromkeys(late[0].name_of(each.ref) for each in late))
+        text = f"{holds(late[0])}, and {named(ids)} {'needs' if len(ids) == 1 else 'need'} it, too"
         yield finding(late[0].part, (ref.name,), text, certain=False)
 
 
@@ -110,7 +133,7 @@ def held_while_waiting(search: Search) -> Iterator[Finding]:
             askers[ref][permits].add(at)
 
     def is_in_the_way(at: int, ref: ObjectRef, permits: int) -> bool:
-        left = capacity(search.pipeline, ref) - permits
+        left = share(search.pipeline, ref) - permits
         return any(asked > left and who != {at} for asked, who in askers[ref].items())
 
     for at, workload in enumerate(search.pipeline.workloads):
@@ -118,8 +141,9 @@ def held_while_waiting(search: Search) -> Iterator[Finding]:
             if step.verb != "wait" or not any(is_in_the_way(at, *each) for each in held.items()):
                 continue  # each search below takes as long as the whole check
             if free.done[at] > number >= search.reach(taken=(at, held)).done[at]:
-                names = " and ".join(ref.id for ref in held)
-                text = f"{workload.ref.id} holds {names} while it waits for {step.ref.id}, for which others need it"
+                names = " and ".join(map(workload.name_of, held))
+                awaited = workload.name_of(step.ref)
+                text = f"{workload.ref.id} holds {names} while it waits for {awaited}, for which others need it"
                 yield finding(workload.part, (step.word,), text, certain=False)
 
 
@@ -137,7 +161,7 @@ def held_in_other_orders(search: Search) -> Iterator[Finding]:
         found = cycle_from(ref, orders)
         if found.cycle and not reported & {*found.cycle}:
             reported |= {*found.cycle}
-            names = ", then ".join(each.id for each in found.cycle[:-1])
+            names = ", then ".join(map(workload.name_of, found.cycle[:-1]))
             text = f"{workload.ref.id} acquires {names}, and another workload does so in another order"
             yield finding(workload.part, (step.word,), text, certain=False)
 
@@ -161,7 +185,7 @@ def cut_short(search: Search) -> Iterator[Finding]:
         waits = [step for step in workload.steps[: workload.ready] if step.blocks and step.sure and step.timeout_ms]
         total = sum(step.timeout_ms or 0 for step in waits)
         if workload.deadline_ms is not None and total > workload.deadline_ms:
-            names = ", ".join(ref.id for step in waits for ref in step.objects)
+            names = ", ".join(workload.name_of(ref) for step in waits for ref in step.objects)
             limit = f"activeDeadlineSeconds ends it after {to_text(workload.deadline_ms)}"
             text = f"{workload.ref.id} may wait {to_text(total)} for {names}, but {limit}"
             yield finding(workload.part, ("activeDeadlineSeconds",), text, certain=False)

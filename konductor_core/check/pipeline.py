@@ -19,6 +19,7 @@ from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.doubts import doubts
 from konductor_core.pods.variables import Variables
 from konductor_core.values.durations import SECOND
+from konductor_core.values.guests import SHARED_WITH
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.names import COUNT_MAX, NAME_MAX
 
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 
     from konductor_core.models import Spec
 
-__all__ = ["Part", "Pipeline", "Workload", "read_parts"]
+__all__ = ["Part", "Pipeline", "Workload", "home_of", "hosts_of", "read_parts"]
 
 Json = Mapping[str, Any]
 
@@ -54,6 +55,23 @@ class Part:
         metadata = _mapping(self.body, "metadata")
         return f"{self.body.get('kind')}/{metadata.get('name') or metadata.get('generateName')}".lower()
 
+    @property
+    def namespace(self) -> str:
+        """The namespace that the document is in, empty if it does not say."""
+        return str(_mapping(self.body, "metadata").get("namespace") or "")
+
+    @property
+    def declares(self) -> str:
+        """The name of a Namespace, empty for another document."""
+        is_namespace = (self.body.get("apiVersion"), self.body.get("kind")) == ("v1", "Namespace")
+        return str(_mapping(self.body, "metadata").get("name") or "") if is_namespace else ""
+
+    @property
+    def shared_with(self) -> str | None:
+        """The guests that a Namespace lists, None without the annotation."""
+        guests = _annotations(self.body).get(SHARED_WITH)
+        return None if guests is None else str(guests)
+
     def line_of(self, *words: str) -> int:
         """Return the first line with all these words, else with the last one, else where the document begins."""
         patterns = [re.compile(rf"(?<![-\w.]){re.escape(word)}(?![-\w])") for word in words]
@@ -74,13 +92,31 @@ def read_parts(text: str, source: str) -> list[Part]:
     ]
 
 
+def hosts_of(parts: Sequence[Part]) -> set[str]:
+    """Return the namespaces that documents share, or in which the annotations of their pods acquire."""
+    templates = (template for part in parts for _, template, _ in _templates(part.body))
+    acquiring = {str(_annotations(each).get(Annotation.ACQUIRE_NAMESPACE, "")).strip() for each in templates}
+    return (acquiring | {part.declares for part in parts if part.shared_with is not None}) - {""}
+
+
+def home_of(parts: Sequence[Part], given: str | None = None) -> str | None:
+    """Return the namespace of the documents that name none: the only one that the others name, else the `given` one.
+
+    Shared namespaces without workloads do not count, unless they are given.
+    """
+    named = {part.namespace for part in parts} - {""}
+    own = named - (hosts_of(parts) - {part.namespace for part in parts if any(_templates(part.body))})
+    return own.pop() if len(own) == 1 and given not in named else given
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Workload:
     """The pods of one template.
 
     `at_once` of them run together. An `endless` workload never ends; it is up when `needed` pods have done the first
     `ready` steps. With `renewed`, the pod that replaces a failed one arrives again. An update of an `overlapping` one
-    ends the last `needed` old pods only when new ones are ready.
+    ends the last `needed` old pods only when new ones are ready. `host` is its `acquire-namespace`. Its own namespace
+    is a guess unless it is `placed`.
     """
 
     ref: ObjectRef
@@ -94,6 +130,17 @@ class Workload:
     endless: bool = False
     renewed: bool = False
     deadline_ms: int | None = None
+    host: str = ""
+    placed: bool = True
+
+    @property
+    def hosts(self) -> set[str]:
+        """The other namespaces whose objects it uses."""
+        return {self.host, *(ref.namespace for step in self.steps for ref in step.objects)} - {"", self.ref.namespace}
+
+    def name_of(self, ref: ObjectRef) -> str:
+        """Return the name of an object or a workload in a finding about this one."""
+        return ref.relative_to(self.ref.namespace)
 
 
 @dataclass(slots=True)
@@ -102,7 +149,11 @@ class Pipeline:
 
     workloads: list[Workload] = field(default_factory=list)
     objects: dict[ObjectRef, Spec | None] = field(default_factory=dict)
-    """The objects; None for one that a command creates, with an unknown spec."""
+    """The objects; None for one with an unknown spec: a command creates it, or it is `unseen`."""
+    unseen: set[ObjectRef] = field(default_factory=set)
+    """The objects that pods acquire in namespaces of which the manifests have no object and no workload."""
+    namespaces: dict[str, Part] = field(default_factory=dict)
+    """The Namespace documents, by name."""
     parts: dict[ObjectRef, Part] = field(default_factory=dict)
     sources: dict[ObjectRef, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
     """The steps that arrive at or open an object: the numbers of the workload and of the step."""
@@ -112,21 +163,36 @@ class Pipeline:
     """Keys that may be slips, and fields without effect, each with its place."""
 
     @classmethod
-    def read(cls, parts: Iterable[Part]) -> Pipeline:
-        """Read documents. Those that the webhook would refuse count as far as they can be read."""
+    def read(cls, parts: Iterable[Part], home: str | None = None) -> Pipeline:
+        """Read documents. Those that the webhook would refuse count as far as they can be read.
+
+        Those without a namespace are in `home`, by default in that of the others.
+        """
         made, parts = cls(), list(parts)
-        named = {str(name) for part in parts if (name := _mapping(part.body, "metadata").get("namespace"))}
-        home = named.pop() if len(named) == 1 else "default"
+        home = home or home_of(parts)
         for part in parts:
-            made._add(part, str(_mapping(part.body, "metadata").get("namespace") or home))
-        made.workloads = [replace(each, steps=tuple(map(made._with_key, each.steps))) for each in made.workloads]
+            made._add(part, part.namespace or home or "default")
+        made.namespaces = {part.declares: part for part in parts if part.declares}
+        made.workloads = [
+            replace(each, steps=tuple(map(made._with_key, each.steps)), placed=bool(each.part.namespace or home))
+            for each in made.workloads
+        ]
         for at, workload in enumerate(made.workloads):
             for number, step in enumerate(workload.steps):
                 if step.verb in {"arrive", "open"}:
                     made.sources[step.ref].append((at, number))
                 elif step.verb == "define":
                     made.objects.setdefault(step.ref, None)
+        seen = {ref.namespace for ref in made.known}
+        acquires = (step for each in made.workloads for step in each.steps if step.verb == "acquire")
+        made.unseen = {ref for step in acquires for ref in step.objects if ref.namespace not in seen}
+        made.objects |= dict.fromkeys(made.unseen)
         return made
+
+    @property
+    def known(self) -> set[ObjectRef]:
+        """The objects and workloads that the manifests define."""
+        return {*self.objects, *(each.ref for each in self.workloads)} - self.unseen
 
     def _with_key(self, step: Step) -> Step:
         """Return a step with its run as key of keyed objects. Each key counts as an object like its parent."""
@@ -196,6 +262,7 @@ class Pipeline:
             steps=steps,
             ready=len(first) if endless else len(steps),
             endless=endless,
+            host=wanted.acquire_namespace,
             deadline_ms=min((each * SECOND for each in deadlines if each), default=None),
             **_numbers(ref.kind, maker, spec, copies),
         )
@@ -293,6 +360,10 @@ def _whole(parent: Json, key: str, otherwise: int) -> int:
 def _mapping(parent: Json, key: str) -> Json:
     value = parent.get(key)
     return value if isinstance(value, Mapping) else {}
+
+
+def _annotations(body: Json) -> Json:
+    return _mapping(_mapping(body, "metadata"), "annotations")
 
 
 def _list(parent: Json, key: str) -> Sequence[Any]:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.check.steps import Step
     from konductor_core.models import Condition
 
-__all__ = ["Assumed", "Reach", "capacity", "largest"]
+__all__ = ["Assumed", "Reach", "cap", "capacity", "largest", "share"]
 
 _MANUAL: Final = frozenset({Kind.GATE, Kind.ONCE, Kind.WAITGROUP})
 """Latches that something outside the manifests may open."""
@@ -49,15 +49,29 @@ def capacity(pipeline: Pipeline, ref: ObjectRef) -> int:
     Those of a semaphore with a window are not held.
     """
     spec = pipeline.objects.get(ref)
-    return COUNT_MAX if isinstance(spec, SemaphoreSpec) and spec.window_ms else largest(pipeline, ref)
+    if isinstance(spec, SemaphoreSpec):
+        return COUNT_MAX if spec.window_ms else spec.permits
+    return 1 if ref.kind in {Kind.LEASE, Kind.MUTEX} else COUNT_MAX
+
+
+def cap(pipeline: Pipeline, ref: ObjectRef) -> int | None:
+    """Return the `maxPerNamespace` of an object, if that is less than its permits."""
+    spec = pipeline.objects.get(ref)
+    if isinstance(spec, SemaphoreSpec) and spec.max_per_namespace and spec.max_per_namespace < spec.permits:
+        return spec.max_per_namespace
+    return None
 
 
 def largest(pipeline: Pipeline, ref: ObjectRef) -> int:
     """Return the most permits that one request can get."""
     spec = pipeline.objects.get(ref)
-    if isinstance(spec, SemaphoreSpec):
-        return spec.permits
-    return 1 if ref.kind in {Kind.LEASE, Kind.MUTEX} else COUNT_MAX
+    return cap(pipeline, ref) or (spec.permits if isinstance(spec, SemaphoreSpec) else capacity(pipeline, ref))
+
+
+def share(pipeline: Pipeline, ref: ObjectRef) -> int:
+    """Return the part of the `capacity` that the pods of one namespace can hold."""
+    total = capacity(pipeline, ref)
+    return total if total == COUNT_MAX else largest(pipeline, ref)
 
 
 class Reach:
@@ -151,8 +165,11 @@ class Reach:
         return True
 
     def _free(self, at: int, ref: ObjectRef) -> int:
-        total, taken = capacity(self.pipeline, ref), self.assumed.taken
-        return total if taken is None or taken[0] == at else total - taken[1].get(ref, 0)
+        own, taken, workloads = share(self.pipeline, ref), self.assumed.taken, self.pipeline.workloads
+        if taken is None or taken[0] == at:
+            return own
+        is_neighbour = workloads[taken[0]].ref.namespace == workloads[at].ref.namespace
+        return min(own, (own if is_neighbour else capacity(self.pipeline, ref)) - taken[1].get(ref, 0))
 
     # ------------------------------------------------------------------------------------- pods and their arrivals
 
@@ -179,7 +196,7 @@ class Reach:
         found = workload.pods
         for step in workload.steps[: number + 1]:
             if step.verb == "acquire" and step.sure and not step.shared:
-                found = min(found, *(capacity(self.pipeline, ref) // max(n, 1) for ref, n in step.objects.items()))
+                found = min(found, *(share(self.pipeline, ref) // max(n, 1) for ref, n in step.objects.items()))
         return found
 
     def arrivals(self, barrier: ObjectRef) -> int:

@@ -1,0 +1,55 @@
+"""Uses of other namespaces that a cluster refuses: without an invitation, and by a request that spans two."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from konductor_core.check.findings import finding
+from konductor_core.errors import quoted
+from konductor_core.values.guests import ONE_NAMESPACE, SHARED_WITH, listed, not_shared, unlisted
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from konductor_core.check.findings import Finding, Search
+
+__all__ = ["misspelled", "spanning", "uninvited"]
+
+
+def misspelled(search: Search) -> Iterator[Finding]:
+    """Find entries of `shared-with` that invite nobody."""
+    for host, part in search.pipeline.namespaces.items():
+        for entry in unlisted(part.shared_with):
+            text = f"{SHARED_WITH} of namespace {host} has {quoted(entry)}, which is no name of a namespace"
+            yield finding(part, (SHARED_WITH,), f"{text}: list each by its name", certain=False)
+
+
+def uninvited(search: Search) -> Iterator[Finding]:
+    """Find workloads that use a namespace whose manifest does not invite theirs."""
+    pipeline = search.pipeline
+    for workload in pipeline.workloads:
+        home = workload.ref.namespace
+        surely = {workload.host, *(ref.namespace for step in workload.steps if step.sure for ref in step.objects)}
+        for host in (workload.hosts & pipeline.namespaces.keys()) if workload.placed else ():
+            invited = pipeline.namespaces[host].shared_with or ""
+            if home not in listed(invited):
+                remedy = not_shared(host, home, invited).hint
+                text = f"{workload.ref.id} uses namespace {host}, which is not shared with {home}: {remedy}"
+                yield finding(workload.part, (host,), text, certain=host in surely)
+
+
+def spanning(search: Search) -> Iterator[Finding]:
+    """Find objects of a pod's own namespace that it acquires in another one, where no manifest defines them."""
+    pipeline = search.pipeline
+    for workload in pipeline.workloads:
+        home = workload.ref.namespace
+        for step in workload.steps:
+            for ref in step.objects if step.verb == "acquire" else ():
+                is_unseen = ref in pipeline.unseen
+                if (is_unseen or ref not in pipeline.objects) and ref.parent._replace(namespace=home) in pipeline.parts:
+                    search.explained.add(ref)
+                    text = (
+                        f"{workload.ref.id} acquires {ref}, but these manifests define it in its own namespace only, "
+                        f"and {ONE_NAMESPACE}: move it to {ref.namespace}, or acquire it in a request of its own"
+                    )
+                    yield finding(workload.part, (step.word, ref.name), text, certain=step.sure and not is_unseen)
