@@ -119,10 +119,12 @@ def run(
     programs = Programs(tuple(own), read_commands(commands))
     run = "" if app.flags.run is None else check_key(app.flags.run, "--run")
     stand_ins = StandIns(programs, read_keys(configs, "--configmap"), read_keys(secrets, "--secret"), run)
-    documents = read_documents(list(paths), stand_ins)
     settings = app.settings._replace(run=None) if app.flags.redis_url is not None else None
+    documents = read_documents(
+        list(paths), stand_ins, app.flags.namespace, settings.namespace if settings else "default"
+    )
     options = Options(
-        namespace=documents.namespace(app.flags.namespace, settings.namespace if settings else "default"),
+        namespace=documents.namespaces.names[0],
         search=programs.folders,
         settings=settings,
         connection={} if settings is None else _connection(app, settings.redis_url),

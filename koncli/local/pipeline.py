@@ -41,7 +41,7 @@ class Workload:
     def __init__(
         self,
         documents: Documents,
-        host: Host,
+        hosts: Mapping[str, Host],
         events: PodEvents,
         run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
         report: Callable[[list[Pod]], Coroutine[Any, Any, None]],
@@ -51,13 +51,20 @@ class Workload:
         `report` is called with the pods of each Job that has ended.
         """
         self._report = report
-        self._host = host
+        self._hosts = hosts
+        self.namespaces = documents.namespaces
+        prefix = documents.namespaces.prefix
         self._events = events
         self._run = run_pod
         self.pods: list[Pod] = []
         self.failure: Failure | None = None
-        self.jobs = [Job(spec, self._make_job_pod, run_pod, events.say) for spec in documents.jobs]
-        self.replicas = [Replicas(spec, self._make_replica, run_pod, self._tell) for spec in documents.replicas]
+        self.jobs = [
+            Job(spec, self._make_job_pod, run_pod, events.say, prefix(spec.pod.namespace)) for spec in documents.jobs
+        ]
+        self.replicas = [
+            Replicas(spec, self._make_replica, run_pod, self._tell, prefix(spec.pod.namespace))
+            for spec in documents.replicas
+        ]
         self.bare = [self._make_pod(name, spec) for name, spec in documents.pods]
         self._failed = asyncio.Event()
         self._changed = asyncio.Event()
@@ -124,7 +131,7 @@ class Workload:
         """Return the names of all that has not ended."""
         jobs = [job.reference for job in self.jobs if job.ended is None]
         replicas = [f"{each.reference} ({each.facts})" for each in self.replicas if each.ended is None]
-        return jobs + replicas + [f"pod/{pod.name}" for pod in self.bare if pod.ended is None]
+        return jobs + replicas + [_reference(pod) for pod in self.bare if pod.ended is None]
 
     def _tell(self, text: str) -> None:
         """Report a change of a Deployment."""
@@ -141,7 +148,7 @@ class Workload:
     async def _run_pod(self, pod: Pod) -> None:
         await self._run(pod)
         if pod.phase != SUCCEEDED and not pod.deleted:
-            self._fail(Failure(f"pod/{pod.name}", pod.reason or "failed", pod))
+            self._fail(Failure(_reference(pod), pod.reason or "failed", pod))
 
     def _fail(self, failure: Failure) -> None:
         self.failure = self.failure or failure
@@ -164,8 +171,14 @@ class Workload:
         index: int | None = None,
         labels: Mapping[str, str] | None = None,
     ) -> Pod:
-        node, uid = spec.node or self._host.node, str(uuid.uuid4())
-        identity = Identity(name, self._host.namespace, uid, node, index, labels or {})
-        pod = Pod(identity, spec, self._host, self._events)
+        host, prefix = self._hosts[spec.namespace], self.namespaces.prefix(spec.namespace)
+        identity = Identity(
+            name, spec.namespace, str(uuid.uuid4()), spec.node or host.node, index, labels or {}, prefix
+        )
+        pod = Pod(identity, spec, host, self._events)
         self.pods.append(pod)
         return pod
+
+
+def _reference(pod: Pod) -> str:
+    return f"{pod.identity.prefix}pod/{pod.name}"

@@ -16,6 +16,7 @@ from koncli.local.containers.process import Exit, Launch, Process, allowed_mode
 from koncli.local.containers.provided import Provided
 from koncli.local.control.controller import LocalController
 from koncli.local.control.gates import GateLoop
+from koncli.local.control.guests import GuestLists
 from koncli.local.control.objects import RunObjects
 from koncli.local.display.standstill import Standstill
 from koncli.local.display.view import UNREAD, Outcome, completed, failed, interrupted, timed_out
@@ -29,6 +30,7 @@ from konductor_core import AsyncKonductor, Konductor
 from konductor_core.errors import Unavailable
 from konductor_core.pods.annotations import URL_KEY
 from konductor_core.settings.config import Settings
+from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
@@ -65,6 +67,7 @@ class Runner:
         self.documents = documents
         self.options = options
         self.view = view
+        view.namespaces = documents.namespaces
         self.workload: Workload | None = None
         self.objects: RunObjects | None = None
         self._gates: GateLoop | None = None
@@ -94,16 +97,19 @@ class Runner:
             folder = stack.enter_context(run_folder(keep=self.options.keep))
             if self.options.keep:
                 stack.callback(self.say, f"kept: {folder} (the claims are in {folder / 'claims'})")
-            host = await self._check_host(folder)
-            settings, connection = await self._connect(stack, folder, host.mode)
-            host = dataclasses.replace(host, connection=connection)
+            hosts = await self._check_hosts(folder)
+            settings, connection = await self._connect(stack, folder, hosts[self.options.namespace].mode)
+            hosts = {
+                name: dataclasses.replace(each, connection=connection | {"KONDUCTOR_NAMESPACE": name})
+                for name, each in hosts.items()
+            }
             if self.options.ui:
                 from koncli.local.display.page import open_page  # its packages are an extra
 
                 is_embedded = self.options.settings is None
                 pipeline = self.documents.pipeline
                 await open_page(stack, settings, pipeline, self.say, self._ended_jobs, is_embedded=is_embedded)
-            outcome = await self._end(await self._run_pods(stack, host, settings), host)
+            outcome = await self._end(await self._run_pods(stack, hosts, settings), hosts[self.options.namespace])
         if self.view.broken is not None:
             raise self.view.broken
         return outcome
@@ -128,25 +134,28 @@ class Runner:
             self._standstill.moved()
         self.view.changed()
 
-    async def _check_host(self, folder: Path) -> Host:
+    async def _check_hosts(self, folder: Path) -> dict[str, Host]:
         """Find out how containers can run here, and refuse those that cannot. Nothing has started yet."""
         mode = await allowed_mode(folder / "probe") if self.options.namespaces else isolation.NONE
-        sources, namespace = self.documents.sources, self.options.namespace
-        host = Host(
+        hosts = {namespace: self._host(namespace, folder, mode) for namespace in self.documents.namespaces.names}
+        for namespace, host in hosts.items():
+            check_mounts(self.documents.pods_of(namespace), host, self.documents.refusals)
+        self.documents.refusals.raise_if_any()
+        for note in (*self.documents.notes(), *hosts[self.options.namespace].notes(self.documents.pod_specs)):
+            self.say(note)
+        return hosts
+
+    def _host(self, namespace: str, folder: Path, mode: str) -> Host:
+        sources = self.documents.sources(namespace)
+        return Host(
             mode=mode,
             search=self.options.search,
-            namespace=namespace,
             node=os.uname().nodename,
             connection={},
             sources=sources,
             volumes=Volumes(folder, sources, written_paths(self.documents.pod_specs)),
-            provided=Provided(folder / "provided", namespace, hosts_file(self.documents, namespace)),
+            provided=Provided(folder / "provided" / namespace, namespace, hosts_file(self.documents, namespace)),
         )
-        check_mounts(self.documents.pod_specs, host, self.documents.refusals)
-        self.documents.refusals.raise_if_any()
-        for note in (*self.documents.notes(), *host.notes(self.documents.pod_specs)):
-            self.say(note)
-        return host
 
     async def _connect(
         self, stack: contextlib.AsyncExitStack, folder: Path, mode: str
@@ -162,28 +171,32 @@ class Runner:
             connection |= {"KONDUCTOR_REDIS_URL": server.url, "KONDUCTOR_CONFIG": os.devnull}
             self.say(f"embedded Valkey: koncli --redis-url {server.url} -n {self.options.namespace} get")
         self.documents.connection[URL_KEY] = settings.redis_url.encode()
-        return settings, connection | {"KONDUCTOR_NAMESPACE": self.options.namespace}
+        return settings, connection
 
-    async def _run_pods(self, stack: contextlib.AsyncExitStack, host: Host, settings: Settings) -> Outcome:
+    async def _run_pods(
+        self, stack: contextlib.AsyncExitStack, hosts: Mapping[str, Host], settings: Settings
+    ) -> Outcome:
         """Define the objects, run all pods until the run is over, and print the timeline."""
         keep, namespace = self.options.keep, self.options.namespace
         client = stack.enter_context(Konductor(namespace=namespace, settings=settings))
-        self.objects = objects = RunObjects(client, self.documents.objects)
+        self.objects = objects = RunObjects(client, self.documents)
         stack.callback(objects.close, delete=self.options.settings is not None and not keep)
         k = await stack.enter_async_context(AsyncKonductor(namespace=namespace, settings=settings))
-        changed, use_existing = self.documents.changed, self.options.use_existing
-        for line in await asyncio.to_thread(objects.define, changed, use_existing=use_existing):
+        for line in await asyncio.to_thread(objects.define, use_existing=self.options.use_existing):
             self.say(line)
+        # The lists of an external Redis belong to its controller.
+        guests = GuestLists(k, self.documents.namespaces.declared if self.options.settings is None else {})
+        await guests.note()
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
-        self.workload = workload = Workload(self.documents, host, self, controller.run, controller.arrivals.report)
+        self.workload = workload = Workload(self.documents, hosts, self, controller.run, controller.arrivals.report)
         controller.arrivals.jobs = workload.jobs
         self._gates = gates = GateLoop(k, workload, objects.existing)
-        self._standstill = Standstill(k, lambda: workload.pods, self.say)
+        self._standstill = Standstill(k, lambda: workload.pods, self.say, self.documents.namespaces.names[1:])
         loop = asyncio.get_running_loop()
         self._origin = time.monotonic()
         self.view.start(lambda: workload.pods, objects.statuses)
         objects.follow(lambda *change: _call(loop, self.view.object_changed, *change), lambda: _call(loop, gates.wake))
-        background = [asyncio.create_task(self._tick()), asyncio.create_task(gates.run())]
+        background = [asyncio.create_task(each) for each in (self._tick(), gates.run(), guests.run())]
         try:
             outcome = await self._until_over(workload, self._standstill)
             left = workload.unfinished() + ([] if self.options.settings else ["the embedded server"])
@@ -254,8 +267,9 @@ class Runner:
         ended = await server.wait()
         self._end_with(Outcome(Unavailable.exit_code, f"the embedded server has ended: {ended}"))
 
-    def _ended_jobs(self) -> dict[str, str]:
-        return {job.name: job.phase for job in self.workload.jobs if job.phase} if self.workload else {}
+    def _ended_jobs(self) -> dict[ObjectRef, str]:
+        jobs = self.workload.jobs if self.workload else ()
+        return {ObjectRef("Job", job.spec.pod.namespace, job.name): job.phase for job in jobs if job.phase}
 
     async def _tick(self) -> None:
         while True:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import re
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
 import yaml
 
 from tests.deploy.rendering import ROOT
-from tests.e2e.cluster import IMAGE, Document, Namespace
+from tests.e2e.cluster import IMAGE, Document, Namespace, kubectl
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -42,15 +44,38 @@ class Example:
         return found
 
     def prepare(self, namespace: Namespace) -> None:
-        """Put its programs and its claim where its pods find them."""
+        """Put its programs, and its claim if it has one, where its pods find them."""
         programs = [path for path in sorted((self.directory / "bin").iterdir()) if path.is_file()]
         namespace("create", "configmap", PROGRAMS, *(f"--from-file={path}" for path in programs))
-        namespace.apply(self.claim())
+        if (self.directory / "storage.yaml").exists():
+            namespace.apply(self.claim())
 
     def apply(self, namespace: Namespace) -> None:
         """Apply everything in it, in one go."""
         self.prepare(namespace)
         namespace.apply(*self.documents())
+
+    def renamed(self, prefix: str) -> list[Document]:
+        """Return the manifests of an example with namespaces of its own, whose names then begin with `prefix`."""
+        names = "|".join(re.escape(each["metadata"]["name"]) for each in self.documents("namespaces"))
+        text = re.sub(rf"(?<![-\w])({names})(?![-\w])", rf"{prefix}-\1", json.dumps(list(self.documents())))
+        found: list[Document] = json.loads(text)
+        return found
+
+    @contextmanager
+    def applied_across(self, prefix: str) -> Iterator[dict[str, Namespace]]:
+        """Apply the `renamed` manifests, and yield the namespaces by the example's names. They are deleted then."""
+        documents = self.renamed(prefix)
+        spaces = [each for each in documents if each["kind"] == "Namespace"]
+        names = [each["metadata"]["name"] for each in spaces]
+        try:
+            kubectl("apply", "-f", "-", given=yaml.safe_dump_all(spaces))
+            for name in names:
+                self.prepare(Namespace(name))
+            kubectl("apply", "-f", "-", given=yaml.safe_dump_all(each for each in documents if each not in spaces))
+            yield {name.removeprefix(f"{prefix}-"): Namespace(name) for name in names}
+        finally:
+            kubectl("delete", "namespace", *names, "--wait=false", "--ignore-not-found")
 
 
 def with_programs(document: Document) -> Document:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import secrets
+from collections import Counter
 from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core.values.guests import split_guest
 from tests.e2e.cluster import PATIENCE
 from tests.e2e.examples import Example, history
 from tests.servers import until
@@ -80,6 +83,28 @@ def test_nights_that_overlap_have_their_own_numbers_and_monday_waits_for_its_lat
     keys = ("barrier/extract-complete/2026-12-14", "barrier/extract-complete/2026-12-16")
     opened = {each["key"]: str(each["at"]) for each in history(namespace, *keys) if each["type"] == "opened"}
     assert opened["2026-12-16"] < opened["2026-12-14"]
+
+
+def test_three_teams_keep_to_the_permits_of_a_warehouse_and_to_their_cap() -> None:
+    pods = {"team-a": 4, "team-b": 3, "team-c": 3}
+    with Example("shared-warehouse").applied_across(f"konductor-e2e-{secrets.token_hex(3)}") as namespaces:
+        for team, count in pods.items():
+            namespaces[team]("wait", "--for=condition=Complete", "job/load", "--timeout=180s")
+            assert printed(namespaces[team], "job-name=load", "load").count("is loaded") == count
+        namespaces["warehouse"].until_status("semaphore/connections", {"inUse": 0})
+        events = history(namespaces["warehouse"], "semaphore/connections")
+    held: set[str] = set()
+    teams: set[str] = set()
+    for event in events:
+        holder = str(event.get("holder"))
+        if event["type"] == "granted":
+            held.add(holder)
+            teams.add(split_guest(holder)[0])
+            assert len(held) <= 4
+            assert max(Counter(split_guest(each)[0] for each in held).values()) <= 2
+        elif event["type"] in {"released", "expired", "force-released", "reclaimed"}:
+            held.discard(holder)
+    assert (teams, held) == ({namespaces[team].name for team in pods}, set())
 
 
 def leader(namespace: Namespace) -> str:

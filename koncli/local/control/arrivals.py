@@ -20,6 +20,7 @@ from konductor_core.work.roster import roster
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
+    from koncli.local.manifests.namespaces import Namespaces
     from koncli.local.pods.pod import Pod
     from koncli.local.workloads.jobs import Job
     from konductor_core import AsyncKonductor
@@ -31,9 +32,12 @@ if TYPE_CHECKING:
 class LocalArrivals:
     """Reports for the pods of a run, whose `jobs` must be set. Nothing is reported once the run `is_over`."""
 
-    def __init__(self, k: AsyncKonductor, say: Callable[[str], None], is_over: Callable[[], bool]) -> None:
+    def __init__(
+        self, k: AsyncKonductor, namespaces: Namespaces, say: Callable[[str], None], is_over: Callable[[], bool]
+    ) -> None:
         self.jobs: Sequence[Job] = ()
         self._k = k
+        self._prefix = namespaces.prefix
         self._say = say
         self._is_over = is_over
         self._pods: defaultdict[ObjectRef, dict[str, tuple[Attempt, Goal]]] = defaultdict(dict)
@@ -56,7 +60,7 @@ class LocalArrivals:
                 self._say(f"arrivals could not be reported: {error}")
 
     async def _report(self, target: ObjectRef, keys: ObjectKeys) -> None:
-        known = {each.spec.uid: jobs.Job.of(job_body(each, target.namespace)) for each in self.jobs}
+        known = {each.spec.uid: jobs.Job.of(job_body(each)) for each in self.jobs}
         for entry in roster(self._pods[target].values(), known).done:
             if entry.is_by_controller and (entry.pod.uid, entry.goal) not in self._arrived:
                 self._arrived.add((entry.pod.uid, entry.goal))
@@ -68,18 +72,19 @@ class LocalArrivals:
             lost = await self._k.driver.run(upkeep.report(keys, found.expected.values(), found.unlisted))
         if lost and (latch := await self._k.driver.run(upkeep.latch(keys))):
             cause = next((each.failure.summary for each in found.expected.values() if each.failure), "a Job has failed")
-            self._say(f"{keys.id} {'has failed' if latch.phase == 'Failed' else 'cannot open'}, because {cause}")
+            what = "has failed" if latch.phase == "Failed" else "cannot open"
+            self._say(f"{self._prefix(keys.namespace)}{keys.id} {what}, because {cause}")
 
     async def _arrive(self, keys: ObjectKeys, entry: Entry) -> None:
-        pod = entry.pod
+        pod, prefix = entry.pod, self._prefix(keys.namespace)
         try:
             done = await self._k.driver.run(
                 upkeep.arrive_once(keys, entry.who, f"pod/{pod.uid}", exist_ms=EXIST_TIMEOUT)
             )
         except BelowZero as error:
-            self._say(f"pod {pod.name} arrives in vain: {error}")
+            self._say(f"pod {prefix}{pod.name} arrives in vain: {error}")
         except KonductorError as error:
-            self._say(f"pod {pod.name} could not arrive at {keys.id}: {error}")
+            self._say(f"pod {prefix}{pod.name} could not arrive at {keys.id}: {error}")
         else:
             failed = ", but it has failed" if done.phase == "Failed" else ""
-            self._say(f"{keys.id}: {done.summary}{done.remark}{failed} (pod {pod.name} has ended)")
+            self._say(f"{prefix}{keys.id}: {done.summary}{done.remark}{failed} (pod {prefix}{pod.name} has ended)")

@@ -22,11 +22,11 @@ def _time(moment: float | None) -> str | None:
     return None if moment is None else rfc3339(int((_ORIGIN + moment) * 1000))
 
 
-def job_body(job: Job, namespace: str) -> dict[str, Any]:
+def job_body(job: Job) -> dict[str, Any]:
     """Return a Job."""
     end = {"type": job.phase, "status": "True", "reason": job.reason, "lastTransitionTime": _time(job.ended)}
     return {
-        "metadata": {"name": job.name, "namespace": namespace, "uid": job.spec.uid},
+        "metadata": {"name": job.name, "namespace": job.spec.pod.namespace, "uid": job.spec.uid},
         "spec": {"completions": job.spec.completions, "template": {"metadata": {"annotations": job.spec.annotations}}},
         "status": {
             "active": sum(pod.ended is None for pod in job.pods),

@@ -44,7 +44,7 @@ class LocalController:
         self._say = say
         self._is_over = is_over
         self._keep = keep
-        self.arrivals = LocalArrivals(k, say, is_over)
+        self.arrivals = LocalArrivals(k, objects.namespaces, say, is_over)
 
     async def run(self, pod: Pod) -> None:
         """Schedule a pod, run it until it ends, and clean up after it."""
@@ -69,17 +69,18 @@ class LocalController:
             await asyncio.wait({waiting}, timeout=_GRANT_CHECK_S)
         pod.gated = False
         if not waiting.cancelled() and (why := waiting.result()):
-            self._say(f"pod {pod.name} is never scheduled: {why}")
+            self._say(f"pod {pod.label} is never scheduled: {why}")
             await pod.fail(f"SchedulingGated: {why}")
 
     async def _wait(self, pod: Pod) -> str:
         """Return the reason why the pod cannot be scheduled, or an empty text once it can."""
+        k = self._k.in_namespace(pod.identity.namespace)
         for wait in pod.spec.coordination.waits:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
             try:
                 holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}
-                ref = await self._k.driver.run(resolve(wait.ref(self._k.namespace), pod.spec.coordination.run))
-                await getattr(self._k, wait.kind.key)(ref.name, key=ref.key or None).wait(timeout, **holder)
+                ref = await k.driver.run(resolve(wait.ref(k.namespace), pod.spec.coordination.run))
+                await getattr(k, wait.kind.key)(ref.name, key=ref.key or None).wait(timeout, **holder)
             except KonductorError as error:
                 return error.message
         return ""
@@ -94,10 +95,10 @@ class LocalController:
             if folder is not None and (lost := await asyncio.to_thread(_lost_grant, folder)):
                 break
         if pod.spec.coordination.on_lost == "signal" and pod.spec.restart_policy == "Never":
-            self._say(f"pod {pod.name} has lost {lost}: its containers get TERM")
+            self._say(f"pod {pod.label} has lost {lost}: its containers get TERM")
             pod.terminate()
         else:
-            self._say(f"pod {pod.name} has lost {lost}: it is deleted")
+            self._say(f"pod {pod.label} has lost {lost}: it is deleted")
             pod.evicted = True
             await pod.fail("LeaseLost")
 
@@ -105,10 +106,10 @@ class LocalController:
         """Release the leases of a pod that has ended, arrive for it, and delete its volumes."""
         try:
             for line in await asyncio.to_thread(self._objects.release, pod.identity.uid):
-                self._say(f"{line} (pod {pod.name} has ended)")
+                self._say(f"{line} (pod {pod.label} has ended)")
         except KonductorError as error:
             if not self._is_over():
-                self._say(f"the leases of pod {pod.name} could not be released: {error}")
+                self._say(f"the leases of pod {pod.label} could not be released: {error}")
         await self.arrivals.report([pod])
         if not self._keep:
             await asyncio.to_thread(pod.remove_volumes)

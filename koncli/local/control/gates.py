@@ -29,12 +29,12 @@ _BATCH_S: Final = 0.05
 
 
 class GateLoop:
-    """Evaluates the gates of the namespace.
+    """Evaluates the gates of the run's namespaces.
 
     Those of a custom resource belong to a controller, and those in `existing` must not change.
     """
 
-    def __init__(self, k: AsyncKonductor, workload: Workload, existing: Collection[tuple[Kind, str]]) -> None:
+    def __init__(self, k: AsyncKonductor, workload: Workload, existing: Collection[ObjectRef]) -> None:
         self._k = k
         self._workload = workload
         self._existing = existing
@@ -51,9 +51,10 @@ class GateLoop:
             self._wake.clear()
             self._due_ms = HEARTBEAT
             try:
-                for gate in await self._k.objects(Kind.GATE):
-                    if gate not in self._existing:
-                        await self._evaluate(gate[1])
+                for namespace in self._workload.namespaces.names:
+                    for kind, name in await self._k.in_namespace(namespace).objects(Kind.GATE):
+                        if (gate := ObjectRef(kind, namespace, name)) not in self._existing:
+                            await self._evaluate(gate)
             except KonductorError:  # Redis is unavailable
                 self._due_ms = round(RETRY_S * 1000)
             waiting = asyncio.create_task(self._wake.wait())
@@ -61,10 +62,11 @@ class GateLoop:
             waiting.cancel()
             await asyncio.sleep(_BATCH_S)
 
-    async def _evaluate(self, name: str) -> None:
+    async def _evaluate(self, gate: ObjectRef) -> None:
         with contextlib.suppress(NotFound):
-            status: GateStatus = await self._read(ObjectRef(Kind.GATE, self._k.namespace, name))
-            for each in (await self._k.gate(name).keys(KEYS)).statuses if status.spec.keyed else (status,):
+            status: GateStatus = await self._read(gate)
+            handle = self._k.in_namespace(gate.namespace).gate(gate.name)
+            for each in (await handle.keys(KEYS)).statuses if status.spec.keyed else (status,):
                 if isinstance(each, GateStatus) and each.verdict == "Waiting" and each.owner == "cli":
                     await self._judge(each)
 
@@ -78,10 +80,7 @@ class GateLoop:
             await self._k.driver.run(gates.evaluate(keys, status.epoch, status.spec, verdict))
 
     async def _fact(self, reference: ObjectRef) -> Fact | None:
-        """Return the state of an object that a condition names, None if it does not exist.
-
-        Jobs, Deployments and Pods exist in the run's own namespace only.
-        """
+        """Return the state of an object that a condition names, None if it does not exist."""
         if reference.kind not in FACTS:
             try:
                 return fact_of(await self._read(reference))
@@ -89,8 +88,6 @@ class GateLoop:
                 return None
             except InvalidInput as error:  # the object is not keyed
                 return Fact(str(error))
-        if reference.namespace != self._k.namespace:
-            return None
         body = _body(self._workload, reference)
         return None if body is None else FACTS[reference.kind](body)
 
@@ -105,12 +102,13 @@ class GateLoop:
 
 def _body(workload: Workload, reference: ObjectRef) -> Mapping[str, Any] | None:
     """Return a Job, Deployment or Pod of the run as the API server would, with the fields that gates read."""
+    named = reference.namespace, reference.name
     if reference.kind == "Job":
-        return next(
-            (job_body(each, reference.namespace) for each in workload.jobs if each.name == reference.name), None
-        )
+        return next((job_body(each) for each in workload.jobs if (each.spec.pod.namespace, each.name) == named), None)
     if reference.kind == "Deployment":
-        deployment = f"deployment/{reference.name}"
-        return next((deployment_body(each) for each in workload.replicas if each.reference == deployment), None)
-    pod = next((each for each in workload.pods if each.name == reference.name), None)
+        deployments = (each for each in workload.replicas if each.spec.kind == "Deployment")
+        return next(
+            (deployment_body(each) for each in deployments if (each.spec.pod.namespace, each.name) == named), None
+        )
+    pod = next((each for each in workload.pods if (each.spec.namespace, each.name) == named), None)
     return None if pod is None else pod_body(pod, is_bare=pod in workload.bare)

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.follow import Follower
 from konductor_core.errors import Denied, KonductorError, NotFound
+from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable
 
+    from koncli.local.manifests.documents import Documents
     from konductor_core import Konductor
     from konductor_core.models import Status
-    from konductor_core.models.manifests import Manifest
-    from konductor_core.values.identity import Kind
 
 RETRY_S: Final = 1.0
 """Pause after an error of Redis."""
@@ -25,98 +25,118 @@ KEYS: Final = 1_000
 
 
 class RunObjects:
-    """The Konductor objects of a run. Its calls block: the runner makes them in threads."""
+    """The Konductor objects of a run, in all its namespaces. Its calls block: the runner makes them in threads."""
 
-    def __init__(self, client: Konductor, objects: list[Manifest]) -> None:
+    def __init__(self, client: Konductor, documents: Documents) -> None:
+        self.namespaces = documents.namespaces
         self._client = client
-        self._objects = objects
-        self._created: list[tuple[Kind, str]] = []
-        self._follower = Follower(client, lambda: self.statuses, self._read, wants=lambda _key: False)
-        self._on_change: Callable[[Kind, str, Status], None] = lambda *_: None
-        self._thread: threading.Thread | None = None
-        self.existing: set[tuple[Kind, str]] = set()
+        self._documents = documents
+        self._used = documents.used_namespaces
+        self._created: list[ObjectRef] = []
+        self._followers = [self._follower(namespace) for namespace in self.namespaces.names]
+        self._on_change: Callable[[Status], None] = lambda _: None
+        self._threads: list[threading.Thread] = []
+        self.existing: set[ObjectRef] = set()
         """Objects that the run must not change, because they existed before it."""
-        self.statuses: dict[tuple[Kind, str], Status] = {}
+        self.statuses: dict[ObjectRef, Status] = {}
         """The last known status of each object of the manifests."""
 
-    def define(self, changed: Collection[tuple[str, str]], *, use_existing: bool) -> list[str]:
+    def define(self, *, use_existing: bool) -> list[str]:
         """Create or update the objects; return a line for each. Raises `Unavailable` without Redis.
 
-        `changed` are all objects that the run will change. Unless `use_existing` is set, raises `Denied` if one of them
-        exists already.
+        Unless `use_existing` is set, raises `Denied` if an object that the run will change exists already.
         """
-        self.existing = set() if use_existing else set(self._client.objects())
-        touched = self.existing.intersection(changed)
-        if touched:
-            names = ", ".join(f"{kind.key}/{name}" for kind, name in sorted(touched))
-            where = f"namespace {self._client.namespace} of {self._client.settings.redis.display}"
+        self.existing = set() if use_existing else set(self._listed())
+        if touched := sorted(self.existing & self._documents.changed):
+            places = " and ".join(
+                f"{', '.join(ref.id for ref in touched if ref.namespace == namespace)} in namespace {namespace}"
+                for namespace in sorted({ref.namespace for ref in touched})
+            )
+            other = "Redis" if len(self._used) > 1 else "namespace with -n"
             raise Denied(
-                f"{names} in {where} would be changed by this run",
-                hint="choose another namespace with -n, or allow the change with --use-existing",
+                f"{places} of {self._client.settings.redis.display} would be changed by this run",
+                hint=f"choose another {other}, or allow the change with --use-existing",
             )
         lines = []
-        for manifest in self._objects:
-            key = manifest.kind, manifest.name
-            action = str(self._handle(*key).define_spec(manifest.spec, labels=manifest.labels).action)
+        for ref, manifest in self._documents.objects_by_ref.items():
+            action = str(self._handle(ref).define_spec(manifest.spec, labels=manifest.labels).action)
             if action == "created":
-                self._created.append(key)
-            self.statuses[key] = self._handle(*key).status()
-            lines.append(f"{self.statuses[key].ref.id} {action}")
+                self._created.append(ref)
+            self.statuses[ref] = self._handle(ref).status()
+            lines.append(f"{self.namespaces.label(ref)} {action}")
         return lines
 
-    def follow(self, on_change: Callable[[Kind, str, Status], None], on_nudge: Callable[[], None]) -> None:
-        """Keep `statuses` up to date in a thread, which calls `on_change` with each new one.
+    def follow(self, on_change: Callable[[Status], None], on_nudge: Callable[[], None]) -> None:
+        """Keep `statuses` up to date in a thread for each namespace, which calls `on_change` with each new one.
 
-        It calls `on_nudge` when any object of the namespace changes, and when such a change may have been missed.
+        It calls `on_nudge` when any object of its namespace changes, and when such a change may have been missed.
         """
         self._on_change = on_change
-        self._thread = threading.Thread(target=self._run, args=(on_nudge,), daemon=True)
-        self._thread.start()
+        self._threads = [threading.Thread(target=_run, args=(each, on_nudge), daemon=True) for each in self._followers]
+        for thread in self._threads:
+            thread.start()
 
     def release(self, uid: str) -> list[str]:
         """Release the leases that the ended pod with this uid still holds; return a line for each."""
         lines = []
-        for kind, name in self._client.objects():
+        for listed in self._listed():
             with contextlib.suppress(NotFound):  # deleted since it was listed
-                status = self._handle(kind, name).status()
-                found = (status, *(self._handle(kind, name).keys(KEYS).statuses if status.spec.keyed else ()))
+                status = self._handle(listed).status()
+                found = (status, *(self._handle(listed).keys(KEYS).statuses if status.spec.keyed else ()))
                 for ref, holders in [(each.ref, getattr(each, "holders", ())) for each in found]:
                     for holder in [each.holder for each in holders if each.uid == uid]:
-                        self._handle(kind, name, ref.key).force_release(holder)
-                        lines.append(f"{ref.id}: released what {holder} still held")
+                        self._handle(ref).force_release(holder)
+                        lines.append(f"{self.namespaces.label(ref)}: released what {holder} still held")
         return lines
 
     def refresh(self) -> None:
         """Read all objects of the manifests once more, as far as they can be read, and report no more changes."""
-        self._on_change = lambda *_: None
-        for key in self.statuses:
-            self._read(key)
+        self._on_change = lambda _: None
+        for ref in self.statuses:
+            self._read(ref)
 
     def close(self, *, delete: bool) -> None:
         """Stop following; with `delete`, remove the objects that this run created."""
-        self._follower.stopped.set()
-        if self._thread is not None:
-            self._thread.join(_CLOSING_TIMEOUT_S)
-        for kind, name in self._created if delete else ():
-            self._handle(kind, name).delete()
+        for follower in self._followers:
+            follower.stopped.set()
+        for thread in self._threads:
+            thread.join(_CLOSING_TIMEOUT_S)
+        for ref in self._created if delete else ():
+            self._handle(ref).delete()
 
-    def _run(self, on_nudge: Callable[[], None]) -> None:
-        while not self._follower.stopped.is_set():
-            with contextlib.suppress(KonductorError):  # Redis is unavailable
-                for changed in self._follower.rounds():
-                    if changed:
-                        on_nudge()
-            self._follower.stopped.wait(RETRY_S)
+    def _listed(self) -> list[ObjectRef]:
+        return [
+            ObjectRef(kind, namespace, name)
+            for namespace in self._used
+            for kind, name in self._client.in_namespace(namespace).objects()
+        ]
 
-    def _read(self, key: tuple[Kind, str]) -> int:
+    def _follower(self, namespace: str) -> Follower:
+        return Follower(
+            self._client.in_namespace(namespace),
+            lambda: [(Kind(ref.kind), ref.name) for ref in self.statuses if ref.namespace == namespace],
+            lambda key: self._read(ObjectRef(key[0], namespace, key[1])),
+            wants=lambda _key: False,
+        )
+
+    def _read(self, ref: ObjectRef) -> int:
         """Read one object; return the milliseconds until it changes by itself, -1 if it does not."""
         try:
-            status: Status = self._handle(*key).status()
+            status: Status = self._handle(ref).status()
         except KonductorError:  # deleted, or Redis is unavailable: keep the last known status
             return -1
-        self.statuses[key] = status
-        self._on_change(*key, status)
+        self.statuses[ref] = status
+        self._on_change(status)
         return status.next_change_ms
 
-    def _handle(self, kind: Kind, name: str, key: str = "") -> Any:  # noqa: ANN401 - each kind has its own class
-        return getattr(self._client, kind.key)(name, key=key or None)
+    def _handle(self, ref: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own class
+        return getattr(self._client.in_namespace(ref.namespace), ref.kind.lower())(ref.name, key=ref.key or None)
+
+
+def _run(follower: Follower, on_nudge: Callable[[], None]) -> None:
+    while not follower.stopped.is_set():
+        with contextlib.suppress(KonductorError):  # Redis is unavailable
+            for changed in follower.rounds():
+                if changed:
+                    on_nudge()
+        follower.stopped.wait(RETRY_S)

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
     from koncli.local.pods.pod import Pod
     from konductor_core.models import Status
-    from konductor_core.values.identity import Kind
 
 _STATE_COLORS = {"Running": "cyan", "Completed": "green", "Terminating": "magenta", "Pending": "dim"}
 _POD_COLORS = (36, 35, 33, 34, 32, 96, 95, 94)
@@ -79,7 +78,7 @@ class LiveView(LinesView):
             raise OSError(errno.EIO, "the terminal was closed")
         self._live.update(self.render(), refresh=True)
 
-    def object_changed(self, kind: Kind, name: str, status: Status) -> None:
+    def object_changed(self, status: Status) -> None:
         """Do nothing: the table shows it."""
 
     def lines(self, pod: str, container: str, texts: list[str]) -> None:
@@ -123,9 +122,11 @@ class LiveView(LinesView):
         """List the objects, those that are full and waited for first."""
         columns = (Column("OBJECT", flexible=True), Column("PHASE"), Column("COUNTS", flexible=True))
         rows = []
-        for (kind, _), status in sorted(self._objects.items(), key=lambda each: (urgency(each[1]), each[0])):
-            facts, phase = object_state(kind, status)
-            rows.append((Span(status.ref.id, "bold"), Span(phase, PHASE_COLORS.get(phase, "")), Span(facts)))
+        for ref, status in sorted(self._objects.items(), key=lambda each: (urgency(each[1]), each[0])):
+            facts, phase = object_state(status)
+            rows.append(
+                (Span(self.namespaces.label(ref), "bold"), Span(phase, PHASE_COLORS.get(phase, "")), Span(facts))
+            )
         return Section(columns, rows, len(rows))
 
     def _pod_table(self) -> Section:
@@ -153,4 +154,4 @@ def _pod_row(pod: Pod) -> tuple[Span, ...]:
     said = next((Text.from_ansi(run.tail[-1]).plain for run in reversed(current) if run.tail), "")
     doing = ", ".join(run.container.name for run in current)
     last = pod.why if pod.phase == FAILED else said
-    return Span(pod.name), Span(state, color), Span(age), Span(doing, "dim"), Span(last, "dim")
+    return Span(pod.label), Span(state, color), Span(age), Span(doing, "dim"), Span(last, "dim")

@@ -12,6 +12,7 @@ from koncli.ui.source import url_option
 from koncli.ui.uses import Use
 from konductor_core.client import Konductor
 from konductor_core.errors import InvalidInput
+from konductor_core.values.guests import holder_in
 
 if TYPE_CHECKING:
     import contextlib
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from koncli.ui.uses import How
     from konductor_core.check.pipeline import Pipeline
     from konductor_core.settings.config import Settings
+    from konductor_core.values.identity import ObjectRef
 
 LOOK: Final = 0.5
 """Seconds between two looks at the Jobs."""
@@ -33,7 +35,7 @@ class RunSource:
     where = "koncli local run"
 
     def __init__(
-        self, settings: Settings, pipeline: Pipeline, ended: Callable[[], dict[str, str]], *, is_embedded: bool
+        self, settings: Settings, pipeline: Pipeline, ended: Callable[[], dict[ObjectRef, str]], *, is_embedded: bool
     ) -> None:
         self.namespace = settings.namespace
         self._ended = ended
@@ -47,8 +49,8 @@ class RunSource:
         return Konductor(settings=self._settings._replace(namespace=namespace))
 
     def namespaces(self) -> list[str]:
-        """Return the namespace of the run."""
-        return [self.namespace]
+        """Return the namespaces of the run."""
+        return list(dict.fromkeys((self.namespace, *sorted({ref.namespace for ref in self._pipeline.known}))))
 
     def runnable(self, command: str) -> str:
         """Return a command with the option that names the run's server."""
@@ -58,7 +60,7 @@ class RunSource:
     def planned(self, namespace: str) -> list[Use]:
         """Return what the pods of the manifests will do with objects. The runs of CronJobs are not known before."""
         return [
-            Use(workload.ref.name, ref.id, _USES[step.verb])
+            Use(holder_in(namespace, workload.ref.namespace, workload.ref.name), ref.id, _USES[step.verb])
             for workload in self._pipeline.workloads
             for step in workload.steps
             for ref in step.objects
@@ -66,9 +68,9 @@ class RunSource:
             if workload.ref.kind != "CronJob" or not ref.key or ref.key != step.run
         ]
 
-    def phases(self, _namespace: str) -> dict[str, str]:
+    def phases(self, namespace: str) -> dict[str, str]:
         """Return the phases of the Jobs that have ended."""
-        return self._ended()
+        return {holder_in(namespace, ref.namespace, ref.name): phase for ref, phase in self._ended().items()}
 
 
 async def open_page(
@@ -76,7 +78,7 @@ async def open_page(
     settings: Settings,
     pipeline: Pipeline,
     say: Callable[[str], object],
-    ended: Callable[[], dict[str, str]],
+    ended: Callable[[], dict[ObjectRef, str]],
     *,
     is_embedded: bool,
 ) -> None:
@@ -84,9 +86,10 @@ async def open_page(
 
     `say` is told its address, and `ended` returns the phases of the Jobs that have ended.
     """
-    server = Server(RunSource(settings, pipeline, ended, is_embedded=is_embedded))
+    source = RunSource(settings, pipeline, ended, is_embedded=is_embedded)
+    server = Server(source)
     stack.push_async_callback(server.stop)
-    following = asyncio.create_task(_follow(server, settings.namespace, ended))
+    following = asyncio.create_task(_follow(server, source.namespaces(), ended))
     stack.callback(following.cancel)
     path = f"/{settings.namespace}/pipeline"
     try:
@@ -97,11 +100,12 @@ async def open_page(
     await asyncio.to_thread(open_browser, address)
 
 
-async def _follow(server: Server, namespace: str, ended: Callable[[], dict[str, str]]) -> None:
+async def _follow(server: Server, namespaces: list[str], ended: Callable[[], dict[ObjectRef, str]]) -> None:
     """Update the pages when a Job has ended. Redis has no message about that."""
     shown = ended()
     while True:
         await asyncio.sleep(LOOK)
         if (found := ended()) != shown:
             shown = found
-            server.changed(namespace)
+            for namespace in namespaces:
+                server.changed(namespace)

@@ -7,22 +7,33 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import KonductorError
+from konductor_core.values.guests import holder_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
+    from konductor_core.explain.overview import Overview
 
 AFTER_S: Final = 15.0
 """Seconds without a change or a line of output after which a run is examined."""
 
 
 class Standstill:
-    """Says once why nothing changes any more. `pods` returns the pods of the run."""
+    """Says once why nothing changes any more. `pods` returns the pods of the run.
 
-    def __init__(self, k: AsyncKonductor, pods: Callable[[], Iterable[Pod]], say: Callable[[str], None]) -> None:
-        self._k = k
+    `others` are its namespaces besides that of `k`.
+    """
+
+    def __init__(
+        self,
+        k: AsyncKonductor,
+        pods: Callable[[], Iterable[Pod]],
+        say: Callable[[str], None],
+        others: Iterable[str] = (),
+    ) -> None:
+        self._clients = [k, *map(k.in_namespace, others)]
         self._pods = pods
         self._say = say
         self._moved = time.monotonic()
@@ -43,10 +54,17 @@ class Standstill:
     async def explain(self, what: str) -> None:
         """Print what the pods wait for, unless one of them still works."""
         try:
-            found = await self._k.stuck()
+            found = [await k.stuck() for k in self._clients]
         except KonductorError:  # Redis is unavailable, and the run says so
             return
         ending = [pod for pod in self._pods() if pod.ended is None and pod.spec.restart_policy != "Always"]
-        if found.stuck and all(pod.gated or pod.name in found.pods for pod in ending):
-            for line in (f"{what}:", *(f"  {each.text}" for each in found.stuck)):
+        lines = [
+            f"  {f'{one.namespace}: ' if len(found) > 1 else ''}{each.text}" for one in found for each in one.stuck
+        ]
+        if lines and all(pod.gated or any(_waits(pod, one) for one in found) for pod in ending):
+            for line in (f"{what}:", *lines):
                 self._say(line)
+
+
+def _waits(pod: Pod, overview: Overview) -> bool:
+    return holder_in(overview.namespace, pod.identity.namespace, pod.name) in overview.pods

@@ -12,18 +12,20 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TextIO
 
+from koncli.local.manifests.namespaces import Namespaces
 from koncli.local.pods.pod import FAILED, PENDING, SUCCEEDED
 from koncli.output.views import view_of
 from konductor_core.errors import WaitTimeout
 from konductor_core.models import Status
 from konductor_core.values.durations import SECOND, to_text
-from konductor_core.values.identity import Kind
+from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from koncli.local.pipeline import Failure, Workload
     from koncli.local.pods.pod import ContainerRun, Pod
+    from koncli.local.pods.podspec import PodSpec
     from koncli.local.workloads.jobs import Job
     from koncli.local.workloads.replicas import Replicas
 
@@ -57,7 +59,7 @@ def rows(pods: list[Pod], origin: float, now: float) -> list[Row]:
             working = pod.app_started
             made.append(
                 Row(
-                    name=pod.name,
+                    name=pod.label,
                     outcome=_outcome(pod),
                     begin=pod.started - origin,
                     working=None if working is None else working - origin,
@@ -103,7 +105,7 @@ def _cut(text: str, width: int) -> str:
     return text if len(text) <= width else text[: width - 1] + "…"
 
 
-Objects = Mapping[tuple[Kind, str], Status]
+Objects = Mapping[ObjectRef, Status]
 """The last known status of each object of the run."""
 
 PLAIN_WIDTH = 110
@@ -116,7 +118,8 @@ class LinesView:
         self._stream = stream
         self.on_broken: Callable[[], None] = lambda: None
         self.broken: OSError | None = None
-        self._shown: dict[tuple[Kind, str], tuple[str, str]] = {}
+        self.namespaces = Namespaces()
+        self._shown: dict[ObjectRef, tuple[str, str]] = {}
 
     def start(self, pods: Callable[[], list[Pod]], objects: Objects) -> None:
         """Begin to show `pods` and `objects`."""
@@ -130,12 +133,12 @@ class LinesView:
     def changed(self) -> None:
         """Do nothing: a pod's state alone gets no line."""
 
-    def object_changed(self, kind: Kind, name: str, status: Status) -> None:
+    def object_changed(self, status: Status) -> None:
         """Print a line for each change in the object's columns."""
-        facts, phase = object_state(kind, status)
-        if self._shown.get((kind, name)) != (facts, phase):
-            self._shown[kind, name] = facts, phase
-            self.say(f"{status.ref.id}: {phase}, {facts}")
+        facts, phase = object_state(status)
+        if self._shown.get(status.ref) != (facts, phase):
+            self._shown[status.ref] = facts, phase
+            self.say(f"{self.namespaces.label(status.ref)}: {phase}, {facts}")
 
     def lines(self, pod: str, container: str, texts: list[str]) -> None:
         """Print lines of a container."""
@@ -184,9 +187,9 @@ def pod_state(pod: Pod) -> str:
     return pod.phase
 
 
-def object_state(kind: Kind, status: Status) -> tuple[str, str]:
+def object_state(status: Status) -> tuple[str, str]:
     """Return (facts, phase) from the columns of the object's kind: `("arrived 3/5, waiting 2", "Waiting")`."""
-    cells = {column.header: column.text(status) for column in view_of(kind).columns if not column.wide}
+    cells = {column.header: column.text(status) for column in view_of(Kind(status.ref.kind)).columns if not column.wide}
     phase = cells.pop("PHASE", "")
     return ", ".join(f"{header.lower()} {text}" for header, text in cells.items()), phase
 
@@ -218,7 +221,7 @@ def failed(failure: Failure) -> Outcome:
     run = failure.pod.failure() if failure.pod is not None else None
     if failure.pod is None or run is None:
         return Outcome(1, text)
-    where = f"pod {failure.pod.name}, container {run.container.name}"
+    where = f"pod {failure.pod.label}, container {run.container.name}"
     last = (f"the last lines of {where}:", *(f"    {line}" for line in run.tail)) if run.tail else ()
     return Outcome(1, f"{text}: {where}: {run.exit}", last)
 
@@ -238,13 +241,17 @@ def interrupted(number: int) -> Outcome:
 def document(outcome: Outcome, workload: Workload | None, statuses: Iterable[Status], took: float) -> dict[str, object]:
     """Return the run for `-o json`: outcome, workloads with their pods, and objects as `status` prints them."""
     jobs, replicas, bare = (workload.jobs, workload.replicas, workload.bare) if workload is not None else ([], [], [])
+
+    def of(pod: PodSpec) -> dict[str, str]:
+        return {"namespace": pod.namespace} if workload is not None and workload.namespaces.are_several else {}
+
     return {
         "outcome": outcome.text,
         "exitCode": outcome.code,
         "seconds": round(took, 3),
-        "jobs": [_job(job) for job in jobs],
-        "deployments": [_replicas(each) for each in replicas],
-        "pods": [_pod(pod) for pod in bare],
+        "jobs": [_job(job) | of(job.spec.pod) for job in jobs],
+        "deployments": [_replicas(each) | of(each.spec.pod) for each in replicas],
+        "pods": [_pod(pod) | of(pod.spec) for pod in bare],
         "objects": [status.to_dict() for status in statuses],
     }
 

@@ -16,14 +16,17 @@ from koncli.local.pods.references import CONFIG, SECRET, Import, Reference
 from koncli.local.pods.values import Identity, environment, expand, resolve
 from koncli.local.pods.volumes import Rewriter
 from konductor_core.errors import InvalidInput
+from konductor_webhook.sharing import refuse_spanning, refuse_uninvited
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+    from collections.abc import Collection, Iterable, Iterator, Mapping
 
     from koncli.local.fields import Refusals
     from koncli.local.pods.host import Host
     from koncli.local.pods.podspec import Container, PodSpec
     from koncli.local.pods.references import Sources
+    from konductor_core.check.pipeline import Part
+    from konductor_core.values.identity import ObjectRef
 
 _SAMPLE = Identity("pod", "default", "uid", "node", 0)
 """An identity for checks before any pod exists."""
@@ -32,6 +35,19 @@ _SCRATCH = ("/tmp", "/var/tmp", "/run", "/var/run", "/dev/shm")  # noqa: S108 - 
 """Directories that every machine has for temporary files: without mounts, an emptyDir there is the machine's."""
 
 _OPTIONS = {SECRET: "--secret", CONFIG: "--configmap"}
+
+
+def check_sharing(
+    pods: Iterable[PodSpec], declared: Mapping[str, Part], objects: Collection[ObjectRef], refusals: Refusals
+) -> None:
+    """Refuse guests as the webhook does. Without the document of its host among the `declared`, a guest is invited."""
+    for pod in pods:
+        try:
+            if host := declared.get(pod.coordination.acquire_namespace):
+                refuse_uninvited(pod.coordination, pod.namespace, host.body)
+            refuse_spanning(pod.coordination, pod.namespace, objects)
+        except InvalidInput as error:
+            refusals.refuse(pod.place, error.message)
 
 
 def check_sources(pods: Iterable[PodSpec], sources: Sources, refusals: Refusals) -> None:
@@ -56,7 +72,7 @@ def check_sources(pods: Iterable[PodSpec], sources: Sources, refusals: Refusals)
     for (source, name), (where, keys) in missing.items():
         lines = f" with lines {', '.join(f'{key}=…' for key in keys)}" if keys else ""
         remedy = f"add it, or give {_OPTIONS[source]} {name}=FILE{lines}"
-        refusals.refuse(where, f"{source} {name} is not among the manifests: {remedy}")
+        refusals.refuse(where, f"{source} {sources.prefix}{name} is not among the manifests: {remedy}")
 
 
 def _references(pod: PodSpec) -> Iterator[tuple[str, str, Reference | Import]]:

@@ -22,7 +22,8 @@ from typing import TYPE_CHECKING, Any, Final
 from koncli.commands.apply import read_texts
 from koncli.local.fields import Fields, Refusals
 from koncli.local.manifests.admission import Admission, as_pod_of, completions_of, in_run, inject_into, job_labels
-from koncli.local.manifests.checks import check_programs, check_sources
+from koncli.local.manifests.checks import check_programs, check_sharing, check_sources
+from koncli.local.manifests.namespaces import Namespaces, placed
 from koncli.local.manifests.standins import StandIns
 from koncli.local.pods.mounts import CLAIM, ELSEWHERE, HOST
 from koncli.local.pods.podspec import PodSpec, read_pod
@@ -37,7 +38,8 @@ from konductor_core.check.pipeline import Pipeline, read_parts
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.models.manifests import Manifest, is_of_other_group
 from konductor_core.pods.annotations import CONNECTION_SECRET, URL_KEY
-from konductor_core.values.identity import GROUP
+from konductor_core.values.guests import listed
+from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.names import check_name
 from konductor_core.work.schedules import SCHEDULED, job_name
 from konductor_webhook.environment import NO_JOB, PodJob
@@ -66,9 +68,13 @@ _KEY: Final = re.compile(r"(?!\.\.?$)[-._a-zA-Z0-9]{1,253}")
 
 @dataclass(slots=True)
 class Documents:
-    """The content of the manifests, in the order of the files. Secrets and ConfigMaps yield to their `stand_ins`."""
+    """The content of the manifests, in the order of the files. Secrets and ConfigMaps yield to their `stand_ins`.
+
+    The names of ConfigMaps, Secrets and claims begin with the prefix of their namespace.
+    """
 
     stand_ins: StandIns = field(default_factory=StandIns)
+    namespaces: Namespaces = field(default_factory=Namespaces)
     configs: dict[str, dict[str, bytes]] = field(default_factory=dict)
     secrets: dict[str, dict[str, bytes]] = field(default_factory=dict)
     refusals: Refusals = field(default_factory=Refusals)
@@ -79,32 +85,53 @@ class Documents:
     claims: list[str] = field(default_factory=list)
     connection: dict[str, bytes] = field(default_factory=lambda: {URL_KEY: b""})
     """The content of the Secret with the connection, known once the server runs."""
-    namespaces: dict[str, str] = field(default_factory=dict)
-    """Namespaces in the manifests → the place of the first mention."""
-    services: list[str] = field(default_factory=list)
+    services: list[tuple[str, str]] = field(default_factory=list)
+    """Namespace and name of each Service."""
     skipped: dict[str, list[str]] = field(default_factory=dict)
     """Kind → names of the objects that are left out."""
-    changed: set[tuple[str, str]] = field(default_factory=set)
-    """Kind and name of the objects that the manifests define, and that annotations and known commands change."""
+    changed: set[ObjectRef] = field(default_factory=set)
+    """The objects that the manifests define, and that annotations and known commands change."""
     pipeline: Pipeline = field(default_factory=Pipeline)
     """The workloads with the steps of their pods."""
     admission: Admission = field(init=False)
-    _seen: dict[tuple[str, str], tuple[str, Mapping[str, Any]]] = field(default_factory=dict)
+    _seen: dict[tuple[str, str, str], tuple[str, Mapping[str, Any]]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.admission = Admission(self.refusals)
 
-    @property
-    def sources(self) -> Sources:
-        """ConfigMaps and Secrets for variables and volumes, with those that every namespace has."""
+    def sources(self, namespace: str) -> Sources:
+        """Return the ConfigMaps and Secrets of a namespace, with those that every namespace has."""
+        prefix = self.namespaces.prefix(namespace)
+        configs, secrets = (
+            {name.removeprefix(prefix): keys for name, keys in each.items() if name.startswith(prefix)}
+            for each in (self.configs, self.secrets)
+        )
         authorities = {"kube-root-ca.crt": {"ca.crt": b""}}
-        configs = {**authorities, **self.configs, **self.stand_ins.configs}
-        return Sources(configs, {**self.secrets, **self.stand_ins.secrets, CONNECTION_SECRET: self.connection})
+        return Sources(
+            {**authorities, **configs, **self.stand_ins.configs},
+            {**secrets, **self.stand_ins.secrets, CONNECTION_SECRET: self.connection},
+            prefix,
+        )
+
+    def pods_of(self, namespace: str) -> list[PodSpec]:
+        """Return the `pod_specs` of one namespace."""
+        return [pod for pod in self.pod_specs if pod.namespace == namespace]
 
     @property
     def pod_specs(self) -> list[PodSpec]:
         """The pods of all Jobs and Deployments, and the bare ones."""
         return [*(job.pod for job in self.jobs), *(each.pod for each in self.replicas), *(pod for _, pod in self.pods)]
+
+    @property
+    def objects_by_ref(self) -> dict[ObjectRef, Manifest]:
+        """The `objects`, each under its reference."""
+        return {ObjectRef(each.kind, each.namespace or self.namespaces.home, each.name): each for each in self.objects}
+
+    @property
+    def used_namespaces(self) -> list[str]:
+        """The namespaces of the manifests, and those in which their pods are known to change objects."""
+        hosts = {pod.coordination.acquire_namespace for pod in self.pod_specs if pod.is_guest}
+        return list(dict.fromkeys((*self.namespaces.names, *sorted(hosts | {ref.namespace for ref in self.changed}))))
 
     @property
     def left_out(self) -> str:
@@ -116,12 +143,15 @@ class Documents:
         notes = [f"left out: {self.left_out}"] if self.skipped else []
         if self.refusals.ignored:
             notes.append(f"ignored: {', '.join(self.refusals.ignored)}")
+        hosts = {pod.coordination.acquire_namespace for pod in self.pod_specs if pod.is_guest}
+        unseen = sorted(hosts - self.namespaces.declared.keys())
+        notes += [f"Namespace {host} is not among the manifests: it counts as shared" for host in unseen]
         return notes + sorted(set(self._volume_notes()))
 
     def _volume_notes(self) -> Iterator[str]:
         written = written_paths(self.pod_specs)
-        for volume in (volume for pod in self.pod_specs for volume in pod.volumes.values()):
-            name = volume.source
+        for pod, volume in ((each, volume) for each in self.pod_specs for volume in each.volumes.values()):
+            name = (self.namespaces.prefix(pod.namespace) if volume.kind == CLAIM else "") + volume.source
             if volume.kind == CLAIM and not volume.per_pod and name not in self.claims:
                 yield f"PersistentVolumeClaim {name} is not among the manifests: it starts as an empty directory"
             elif volume.kind == ELSEWHERE:
@@ -134,16 +164,6 @@ class Documents:
                 )
                 yield f"hostPath {name} {here}"
 
-    def namespace(self, flag: str | None, default: str) -> str:
-        """Return the namespace of the flag, the manifests or the default. Raises `InvalidInput` for several."""
-        named = dict(self.namespaces)
-        if flag is not None:
-            named.setdefault(flag, "-n")
-        if len(named) > 1:
-            places = ", ".join(f"{name} ({where})" for name, where in named.items())
-            raise InvalidInput(f"a local run has one namespace, but here are {places}")
-        return next(iter(named), default)
-
     def add(self, body: Mapping[str, Any], place: str) -> None:
         """Add one document, or the reason why it cannot run to `refusals`."""
         kind, name = body.get("kind"), _name(body)
@@ -152,26 +172,23 @@ class Documents:
             return
         where = f"{place}: {kind} {name}" if isinstance(name, str) else f"{place}: {kind}"
         group = str(body.get("apiVersion", "")).rpartition("/")[0]
-        first, known = self._seen.setdefault((kind, str(name)), (place, body))
+        namespace = self.namespaces.of(body)
+        first, known = self._seen.setdefault((namespace, kind, str(name)), (place, body))
         if first != place:  # the same content again changes nothing
             if known != body:
                 self.refusals.refuse(where, f"stands in {first} already, with other content")
             return
         if group == GROUP or is_of_other_group(body):
-            self._add_object(body, place, where)
+            self._add_object(placed(body, namespace), place, where)
         elif (why := _why_not(group, kind, name, body)) is not None:
             self.refusals.refuse(where, why)
-            return
-        elif (group, kind) not in _READERS or _is_for_later(body):
-            self.skipped.setdefault(kind, []).append(str(name))
+        elif not _runs(body):
+            if kind != "Namespace" or str(name) not in self.namespaces.declared:
+                self.skipped.setdefault(kind, []).append(str(name))
             if (group, kind) == ("", "Service"):
-                self.services.append(str(name))
-            return
-        elif self.admission.allows(body, where):
+                self.services.append((namespace, str(name)))
+        elif self.admission.allows(body := placed(body, namespace), where):
             _READERS[group, kind](self, str(name), body, where)
-        namespace = _mapping(body, "metadata").get("namespace")
-        if isinstance(namespace, str):
-            self.namespaces.setdefault(namespace, place)
 
     def _add_object(self, body: Mapping[str, Any], place: str, where: str) -> None:
         try:
@@ -197,7 +214,7 @@ class Documents:
         metadata = _mapping(template, "metadata")
         annotations = {**_mapping(metadata, "annotations"), SCHEDULED: scheduled}
         job = {**template, "metadata": {**metadata, "annotations": annotations}}
-        self.add_job(job_name(name, minute), job, where, "spec.jobTemplate")
+        self.add_job(job_name(name, minute), placed(job, self.namespaces.of(body)), where, "spec.jobTemplate")
 
     def add_job(self, name: str, body: Mapping[str, Any], where: str, path: str = "") -> None:
         """Add the Job at `path` of a document."""
@@ -208,7 +225,7 @@ class Documents:
 
             def injected(index: int | None) -> Fields:
                 pod = as_pod_of(template, job_labels(name, uid), index=index)
-                return self._inject(pod, where, place, PodJob(completions_of(spec), scheduled))
+                return self._inject(pod, body, where, place, PodJob(completions_of(spec), scheduled))
 
             first = injected(0 if spec.get("completionMode") == "Indexed" else None)
             job = read_job(Fields(body, where, self.refusals, path), first, name, uid)
@@ -224,7 +241,8 @@ class Documents:
             fields.ignore("dependsOn", "groupName")
             for number in range(1 if replicas is None else replicas):
                 path = f"spec.replicatedJobs[{group}].template"
-                self.add_job(f"{name}-{group}-{number}", fields.mapping("template"), where, path)
+                job = placed(fields.mapping("template"), self.namespaces.of(body))
+                self.add_job(f"{name}-{group}-{number}", job, where, path)
             fields.done()
 
     def add_replicas(self, name: str, body: Mapping[str, Any], where: str) -> None:
@@ -232,30 +250,33 @@ class Documents:
         if template := self._template(_mapping(body, "spec"), where, "spec.template"):
             kind, hashed = str(body["kind"]), template_hash(template)
             pod = as_pod_of(template, {TEMPLATE_HASH: hashed} if kind == "Deployment" else {})
-            injected = self._inject(pod, where, "spec.template")
+            injected = self._inject(pod, body, where, "spec.template")
             self.replicas.append(read_replicas(Fields(body, where, self.refusals), injected, kind, name, hashed))
 
     def add_pod(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add a bare Pod."""
-        self.pods.append((name, read_pod(self._inject(body, where), ("Always", "OnFailure", "Never"))))
+        self.pods.append((name, read_pod(self._inject(body, body, where), ("Always", "OnFailure", "Never"))))
 
-    def add_claim(self, name: str, _body: Mapping[str, Any], _where: str) -> None:
+    def add_claim(self, name: str, body: Mapping[str, Any], _where: str) -> None:
         """Add the name of a PersistentVolumeClaim; its directory is made at its first use."""
-        self.claims.append(name)
+        self.claims.append(self._own(name, body))
 
     def add_config(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add the content of a ConfigMap."""
         fields = Fields(body, where, self.refusals)
-        self.configs[name] = _text_data(fields, "data") | _binary_data(fields, "binaryData")
+        self.configs[self._own(name, body)] = _text_data(fields, "data") | _binary_data(fields, "binaryData")
         fields.ignore("immutable", note=False)
         fields.metadata()
 
     def add_secret(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add the content of a Secret."""
         fields = Fields(body, where, self.refusals)
-        self.secrets[name] = _binary_data(fields, "data") | _text_data(fields, "stringData")
+        self.secrets[self._own(name, body)] = _binary_data(fields, "data") | _text_data(fields, "stringData")
         fields.ignore("immutable", "type", note=False)
         fields.metadata()
+
+    def _own(self, name: str, body: Mapping[str, Any]) -> str:
+        return self.namespaces.prefix(self.namespaces.of(body)) + name
 
     def _template(self, spec: Mapping[str, Any], where: str, place: str) -> Mapping[str, Any] | None:
         template = spec.get("template")
@@ -264,11 +285,14 @@ class Documents:
         self.refusals.refuse(where, f"{place} is missing")
         return None
 
-    def _inject(self, pod: Mapping[str, Any], where: str, path: str = "", job: PodJob = NO_JOB) -> Fields:
+    def _inject(
+        self, pod: Mapping[str, Any], owner: Mapping[str, Any], where: str, path: str = "", job: PodJob = NO_JOB
+    ) -> Fields:
         """Return the pod, or the pod template at `path` of a document, with the webhook's containers.
 
-        `job` is its Job, as for `inject`.
+        It is in the namespace of its `owner`. `job` is its Job, as for `inject`.
         """
+        pod = placed(pod, self.namespaces.of(owner))
         try:
             pod = inject_into(in_run(pod, self.stand_ins.run), self.stand_ins.programs, job)
         except InvalidInput as error:
@@ -292,35 +316,51 @@ _READERS: Final[Mapping[tuple[str, str], Callable[[Documents, str, Mapping[str, 
 _GROUPS: Final = {kind: group for group, kind in _READERS}
 
 
-def read_documents(paths: list[Path], stand_ins: StandIns | None = None) -> Documents:
-    """Read all manifests of files and folders, without subfolders. Raises `InvalidInput` if one cannot run."""
-    documents = Documents(stand_ins or StandIns())
+def read_documents(
+    paths: list[Path], stand_ins: StandIns | None = None, flag: str | None = None, default: str = "default"
+) -> Documents:
+    """Read all manifests of files and folders, without subfolders. Raises `InvalidInput` if one cannot run.
+
+    Those without a namespace are in that of the `flag` -n, else in that of the others, else in the `default`.
+    """
     parts = [part for source, text in read_texts(map(str, paths)) for part in read_parts(text, source)]
+    namespaces = Namespaces.read([part for part in parts if part.declares or _runs(part.body)], flag, default)
+    documents = Documents(stand_ins or StandIns(), namespaces)
     for part in parts:
         line = part.line_of("apiVersion") if is_of_other_group(part.body) else part.line
         documents.add(part.body, f"{part.source}:{line}")
     for warning in documents.admission.warnings:
         message(f"Warning: {warning}")
     _check(documents, paths)
-    documents.pipeline = pipeline = Pipeline.read(parts)
+    documents.pipeline = pipeline = Pipeline.read(parts, namespaces.home)
     for finding in check(pipeline).findings:
         message(str(finding))
     steps = (step for workload in pipeline.workloads for step in workload.steps if step.verb != "wait")
-    documents.changed = {(each.kind, each.name) for step in steps for each in step.objects}
-    documents.changed |= {(each.kind, each.name) for each in documents.objects}
+    named = {each.parent for step in steps for each in step.objects}
+    documents.changed = {each for each in named if each.namespace in listed(each.namespace)}  # not `-n $VARIABLE`
+    documents.changed |= set(documents.objects_by_ref)
     return documents
 
 
 def _check(documents: Documents, paths: list[Path]) -> None:
     programs = documents.stand_ins.programs
-    check_sources(documents.pod_specs, documents.sources, documents.refusals)
-    check_programs(documents.pod_specs, documents.sources, programs.path, documents.refusals)
+    check_sharing(documents.pod_specs, documents.namespaces.declared, documents.objects_by_ref, documents.refusals)
+    for namespace in documents.namespaces.names:
+        pods, sources = documents.pods_of(namespace), documents.sources(namespace)
+        check_sources(pods, sources, documents.refusals)
+        check_programs(pods, sources, programs.path, documents.refusals)
     if documents.pod_specs:
         programs.check([container.name for pod in documents.pod_specs for container in pod.containers])
     documents.refusals.raise_if_any()
     if not documents.pod_specs:
         found = f"only {documents.left_out}" if documents.skipped else "no Job, Deployment or Pod"
         raise InvalidInput(f"nothing to run in {', '.join(map(str, paths))}: there is {found}")
+
+
+def _runs(body: Mapping[str, Any]) -> bool:
+    """Return whether a document is an object of Konductor, runs here, or has content that pods use."""
+    group = str(body.get("apiVersion", "")).rpartition("/")[0]
+    return group == GROUP or ((group, str(body.get("kind"))) in _READERS and not _is_for_later(body))
 
 
 def _why_not(group: str, kind: str, name: object, body: Mapping[str, Any]) -> str | None:

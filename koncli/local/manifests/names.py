@@ -12,9 +12,11 @@ if TYPE_CHECKING:
 
 
 def hosts_file(documents: Documents, namespace: str) -> str:
-    """Return the content of `/etc/hosts` in containers; empty if the manifests add nothing to that of this machine."""
-    aliases = [line for pod in documents.pod_specs for line in pod.aliases]
-    local = [name for short in (*documents.services, *_pod_names(documents)) for name in _forms(short, namespace)]
+    """Return the content of `/etc/hosts` in the containers of a namespace; empty if the manifests add nothing."""
+    aliases = [line for pod in documents.pods_of(namespace) for line in pod.aliases]
+    local = [
+        name for home, short in (*documents.services, *_pod_names(documents)) for name in _forms(short, home, namespace)
+    ]
     added = list(dict.fromkeys([*aliases, *(f"127.0.0.1 {name}" for name in local)]))
     if not added:
         return ""
@@ -23,17 +25,20 @@ def hosts_file(documents: Documents, namespace: str) -> str:
     return "\n".join([own.rstrip("\n"), *added, ""])
 
 
-def _pod_names(documents: Documents) -> Iterator[str]:
-    """Yield the names of pods with stable host names below a headless Service: `search-0.search`."""
+def _pod_names(documents: Documents) -> Iterator[tuple[str, str]]:
+    """Yield namespace and name of pods with stable host names below a headless Service: `search-0.search`."""
     for each in documents.replicas:
         if each.first is not None and each.service:
-            yield from (f"{each.name}-{each.first + number}.{each.service}" for number in range(each.replicas))
+            numbers = range(each.first, each.first + each.replicas)
+            yield from ((each.pod.namespace, f"{each.name}-{number}.{each.service}") for number in numbers)
     for job in documents.jobs:
         if job.indexed and job.pod.subdomain:
-            yield from (f"{job.name}-{index}.{job.pod.subdomain}" for index in range(job.completions or 0))
+            indexes = range(job.completions or 0)
+            yield from ((job.pod.namespace, f"{job.name}-{index}.{job.pod.subdomain}") for index in indexes)
 
 
-def _forms(name: str, namespace: str) -> Iterator[str]:
-    yield name
+def _forms(name: str, namespace: str, seen_from: str) -> Iterator[str]:
+    if namespace == seen_from:
+        yield name
     for domain in ("", ".svc", ".svc.cluster.local"):
         yield f"{name}.{namespace}{domain}"

@@ -33,11 +33,13 @@ _KONCLI = (sys.prefix, str(Path(__file__).resolve().parents[3]))
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """The surroundings of every container. `mode` is one of `isolation`; `connection` has the KONDUCTOR_… variables."""
+    """The surroundings of the containers of one namespace.
+
+    `mode` is one of `isolation`; `connection` has the KONDUCTOR_… variables.
+    """
 
     mode: str
     search: tuple[str, ...]
-    namespace: str
     node: str
     connection: Mapping[str, str]
     sources: Sources

@@ -116,6 +116,11 @@ class Pod:
         return self.identity.name
 
     @property
+    def label(self) -> str:
+        """Its name in the output: `team-a/load-x7k2p` in a run with several namespaces."""
+        return self.identity.prefix + self.name
+
+    @property
     def interrupted(self) -> bool:
         """True if it was told to end, so that an exit code of 0 says nothing."""
         return self.deleted or self.evicted
@@ -260,7 +265,7 @@ class Pod:
 
         def on_lines(texts: list[str]) -> None:
             run.tail.extend(texts)
-            self._events.lines(self.name, run.container.name, texts)
+            self._events.lines(self.label, run.container.name, texts)
 
         before = run.exit
         run.phase, run.started, run.ended, run.exit = "running", run.started or time.monotonic(), None, None
@@ -306,7 +311,7 @@ class Pod:
             self._events.changed()
 
         def say(text: str) -> None:
-            self._events.say(f"pod {self.name}: container {run.container.name} {text}")
+            self._events.say(f"pod {self.label}: container {run.container.name} {text}")
 
         container, launcher = run.container, self._launcher(run.container)
         if container.post_start is not None and (why := await container.post_start.perform(launcher)):
@@ -339,7 +344,7 @@ class Pod:
             hooking = asyncio.create_task(hook.perform(self._launcher(run.container), left_ms))
             await process.while_running(hooking)
             if not hooking.cancelled() and (why := hooking.result()):
-                self._events.say(f"pod {self.name}: container {name} failed its preStop hook: {why}")
+                self._events.say(f"pod {self.label}: container {name} failed its preStop hook: {why}")
             left_ms = max(left_ms - round(1000 * (time.monotonic() - begun)), _LEAST_GRACE_MS)
         await process.stop(left_ms)
 
@@ -349,7 +354,7 @@ class Pod:
             return False
         delay_ms = back_off_ms(run.restarts)
         when = f"in {to_text(delay_ms)}" if delay_ms else "now"
-        self._events.say(f"pod {self.name}: container {run.container.name} has ended ({run.exit}): restarting {when}")
+        self._events.say(f"pod {self.label}: container {run.container.name} has ended ({run.exit}): restarting {when}")
         run.restarts += 1
         run.phase = "backoff"
         self._events.changed()

@@ -111,11 +111,17 @@ class PodSpec:
     annotations: Mapping[str, str]
     coordination: Coordination
     place: str
+    namespace: str
     containers: tuple[Container, ...] = field(init=False)
     """All containers in the order they start."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "containers", self.init + self.apps)
+
+    @property
+    def is_guest(self) -> bool:
+        """True if its annotations acquire in another namespace than its own."""
+        return self.coordination.acquire_namespace not in {"", self.namespace}
 
 
 def read_pod(pod: Fields, restart_policies: tuple[str, ...], claims: Iterable[Volume] = ()) -> PodSpec:
@@ -144,6 +150,7 @@ def read_pod(pod: Fields, restart_policies: tuple[str, ...], claims: Iterable[Vo
         annotations=metadata.pairs("annotations"),
         coordination=_coordination(metadata.pairs("annotations")),
         place=pod.place(),
+        namespace=metadata.text("namespace"),
     )
     spec.unsupported(_UNSUPPORTED_IN_POD)
     spec.ignore(*_IGNORED_IN_POD)

@@ -23,10 +23,11 @@ Files = Mapping[str, Mapping[str, bytes]]
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """The ConfigMaps and Secrets among the manifests."""
+    """The ConfigMaps and Secrets of one namespace. In messages, their names begin with `prefix`."""
 
     configs: Files
     secrets: Files
+    prefix: str = ""
 
     def keys(self, source: str, name: str) -> Mapping[str, bytes] | None:
         """Return the content of one ConfigMap or Secret, None if it is missing."""

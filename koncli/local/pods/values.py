@@ -37,7 +37,7 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 class Identity:
     """The identity of a pod. `index` is its completion index in an Indexed Job.
 
-    `labels` are those that its owner gives to this pod alone.
+    `labels` are those that its owner gives to this pod alone. In the output, its name begins with `prefix`.
     """
 
     name: str
@@ -46,6 +46,7 @@ class Identity:
     node: str
     index: int | None = None
     labels: Mapping[str, str] = field(default_factory=dict)
+    prefix: str = ""
 
 
 def field_value(path: str, identity: Identity, pod: PodSpec) -> str | None:

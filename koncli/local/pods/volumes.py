@@ -75,9 +75,9 @@ def host_folder(path: str) -> str | None:
 
 
 class Volumes:
-    """The directories of one run, below `root`; those of claims are in `claims`.
+    """The directories of one namespace of a run, below `root`; those of claims are in `claims`.
 
-    `written` are the paths of this machine that containers may write to.
+    `written` are the paths of this machine that containers may write to. All namespaces share these.
     """
 
     def __init__(self, root: Path, sources: Sources, written: Collection[str] = ()) -> None:
@@ -101,13 +101,14 @@ class Volumes:
     def claim(self, name: str) -> Path:
         """Return the directory of a claim, created at its first use."""
         folder = self.claims / name
-        folder.mkdir(exist_ok=True)
+        folder.mkdir(parents=True, exist_ok=True)
         return folder
 
     def _make(self, folder: Path, volume: Volume, identity: Identity, spec: PodSpec) -> Path | None:
         """Return the directory of a volume; None for a `hostPath` that this machine lacks and no container writes."""
         if volume.kind in (CLAIM, ELSEWHERE):
-            return self.claim(f"{volume.source}-{identity.name}" if volume.per_pod else volume.source)
+            name = f"{volume.source}-{identity.name}" if volume.per_pod else volume.source
+            return self.claim(identity.prefix + name if volume.kind == CLAIM else name)
         if volume.kind == HOST:
             path, shared = Path(volume.source), host_folder(volume.source)
             if volume.source in self._written and shared is not None:

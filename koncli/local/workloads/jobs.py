@@ -238,9 +238,10 @@ class Job(PodOwner):
         make_pod: Callable[[str, JobSpec, int | None], Pod],
         run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
         say: Callable[[str], None],
+        prefix: str,
     ) -> None:
         """Take `make_pod(name, spec, index)`, which makes a pod."""
-        super().__init__("job", spec.name, run_pod, say)
+        super().__init__("job", spec.name, run_pod, say, prefix)
         self.spec = spec
         self._ledger = Ledger(spec)
         self._make_pod = make_pod
@@ -295,7 +296,7 @@ class Job(PodOwner):
         verdict = self._ledger.verdict(len(self._tasks.active))
         replaced = verdict is None and index not in self._ledger.failed_indexes
         then = f", another one in {to_text(delay_ms)}" if replaced else ""
-        self._say(f"pod {pod.name} has failed ({pod.why}): {remark}{then}")
+        self._say(f"pod {pod.label} has failed ({pod.why}): {remark}{then}")
 
     def _start_pods(self) -> None:
         delayed = [index for index, moment in self._delays.items() if moment > time.monotonic()]

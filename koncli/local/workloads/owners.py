@@ -87,12 +87,17 @@ class PodOwner(abc.ABC):
     """
 
     def __init__(
-        self, kind: str, name: str, run_pod: Callable[[Pod], Coroutine[Any, Any, None]], say: Callable[[str], None]
+        self,
+        kind: str,
+        name: str,
+        run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
+        say: Callable[[str], None],
+        prefix: str,
     ) -> None:
         """Take `run_pod(pod)`, which runs a pod and cleans up, and `say(line)`."""
         self.name = name
-        self.reference = f"{kind}/{name}"
-        """The kind and the name: `job/extract`."""
+        self.reference = f"{prefix}{kind}/{name}"
+        """The kind and the name: `job/extract`, behind the prefix of its namespace."""
         self.phase = ""
         self.reason = ""
         self.started: float | None = None

@@ -151,9 +151,10 @@ class Replicas(PodOwner):
         make_pod: Callable[[str, ReplicaSpec], Pod],
         run_pod: Callable[[Pod], Coroutine[Any, Any, None]],
         say: Callable[[str], None],
+        prefix: str,
     ) -> None:
         """Take `make_pod(name, spec)`, which makes a pod."""
-        super().__init__(spec.kind.lower(), spec.name, run_pod, say)
+        super().__init__(spec.kind.lower(), spec.name, run_pod, say, prefix)
         self.spec = spec
         self.available = asyncio.Event()
         """Set while enough of its pods are available."""
@@ -187,7 +188,7 @@ class Replicas(PodOwner):
             delay_ms = back_off_ms(self._failures - 1)
             self._not_before = time.monotonic() + delay_ms / 1000
             then = f"another one {f'in {to_text(delay_ms)}' if delay_ms else 'now'}"
-            self._say(f"pod {pod.name} has ended{f' ({pod.why})' if pod.why else ''}: {then}")
+            self._say(f"pod {pod.label} has ended{f' ({pod.why})' if pod.why else ''}: {then}")
         if time.monotonic() >= self._not_before:
             for name in list(self._missing()):
                 self._tasks.start(self._make_pod(name, self.spec))

@@ -13,6 +13,7 @@ from koncli.local.manifests.documents import Documents, read_documents
 from konductor_core.errors import InvalidInput
 from tests import needs
 from tests.local.running import container, job, konductor
+from tests.local.teams import placed
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -401,14 +402,31 @@ def test_a_missing_file_is_named(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "flag,named,wanted",
-    [(None, {}, "default"), ("etl", {}, "etl"), (None, {"etl": "a:1"}, "etl"), ("etl", {"etl": "a:1"}, "etl")],
+    [(None, "", "default"), ("etl", "", "etl"), (None, "etl", "etl"), ("etl", "etl", "etl")],
 )
 def test_the_namespace_is_the_flags_the_manifests_or_the_default(
-    flag: str | None, named: dict[str, str], wanted: str
+    tmp_path: Path, flag: str | None, named: str, wanted: str
 ) -> None:
-    assert Documents(namespaces=named).namespace(flag, "default") == wanted
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "reader"}}
+    for name, manifest in {
+        "a": placed(named, job("a", "true")),
+        "b": job("b", "true"),
+        "c": placed("other", role),
+    }.items():
+        (tmp_path / f"{name}.json").write_text(json.dumps(manifest), encoding="utf-8")
+    found = read_documents([tmp_path], flag=flag)
+    assert [pod.namespace for pod in found.pod_specs] == [wanted, wanted]
+    assert found.namespaces.names == (wanted,)
 
 
-def test_two_namespaces_are_refused_with_their_places() -> None:
-    with pytest.raises(InvalidInput, match=r"one namespace, but here are a \(x:1\), b \(-n\)"):
-        Documents(namespaces={"a": "x:1"}).namespace("b", "default")
+@pytest.mark.parametrize(
+    "named,flag,wanted",
+    [
+        ("a", "b", r"-n b is none of the manifests' namespaces, a \(.*x.json:1\)"),
+        ("../a", None, r"x.json:1: metadata.namespace"),
+    ],
+)
+def test_a_wrong_namespace_is_refused_with_its_place(tmp_path: Path, named: str, flag: str | None, wanted: str) -> None:
+    (tmp_path / "x.json").write_text(json.dumps(placed(named, job("a", "true"))), encoding="utf-8")
+    with pytest.raises(InvalidInput, match=wanted):
+        read_documents([tmp_path], flag=flag)
