@@ -17,6 +17,7 @@ NAMES: Final = (
     "kinds",
     "keys",
     "many_keys",
+    "shared",
     "contended",
     "handover",
     "commands",

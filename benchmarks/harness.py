@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
 
 import redis
 
@@ -27,7 +28,7 @@ from tests.servers import Kind, Server
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-__all__ = ["NAMESPACE", "Options", "Place", "interleave", "plain", "quiet", "serving", "settle"]
+__all__ = ["NAMESPACE", "Options", "Place", "interleave", "listening", "plain", "quiet", "serving", "settle"]
 
 NAMESPACE: Final = "bench"
 PRIORITY: Final = 10
@@ -89,14 +90,22 @@ def serving(options: Options) -> Iterator[Place]:
         server = stack.enter_context(Server(options.server, directory, tcp=options.tcp))
         stack.callback(shutil.rmtree, directory, ignore_errors=True)
         place = Place(server.tcp_url if options.tcp else server.url, options)
-        where = ("tcp", str(server.port)) if options.tcp else ("unix", str(server.socket))
-        command = [sys.executable, "-I", "-S", "-c", _LISTENER, *where, keys.nudge(NAMESPACE)]
-        listener = subprocess.Popen(command)
-        stack.callback(listener.wait)
-        stack.callback(listener.kill)
-        with place.client() as client:
-            settle(lambda: client.pubsub_numsub(keys.nudge(NAMESPACE))[0][1] == 1)
+        stack.enter_context(listening(place, NAMESPACE))
         yield place
+
+
+@contextmanager
+def listening(place: Place, namespace: str) -> Iterator[None]:
+    """Listen to the nudges of a namespace, as a controller does."""
+    url, channel = urlsplit(place.url), keys.nudge(namespace)
+    where = ("tcp", str(url.port)) if place.options.tcp else ("unix", url.path)
+    with subprocess.Popen([sys.executable, "-I", "-S", "-c", _LISTENER, *where, channel]) as listener:
+        try:
+            with place.client() as client:
+                settle(lambda: client.pubsub_numsub(channel)[0][1] == 1)
+            yield
+        finally:
+            listener.kill()
 
 
 @contextmanager

@@ -9,7 +9,7 @@
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
 
 --@import claims: stand_guard
---@import contenders: has_contender
+--@import contenders: BACKFILL_SCAN, has_contender
 --@import enqueue: challenge, join_queues, keep_request, use_reservation
 --@import finish: finish, look_again, note_look
 --@import guests: is_uninvited
@@ -147,6 +147,18 @@ local function step_aside(asked)
   end
 end
 
+-- Refuses a guest that is not invited. It leaves the queues in which it stands.
+local function turn_away(asked)
+  for _, item in ipairs(asked.items) do
+    if stands_in(item.object, asked) then
+      leave_queue(item.object, entry_of(item.object, asked))
+      record(item.object, 'abandoned', asked.holder, '', '', '')
+    end
+    key_lists.unwant(item.object, asked.id)
+  end
+  return UNINVITED
+end
+
 -- Continues what the holder has already. Returns what `decide` does, or nil if it has nothing.
 local function continue(asked)
   local held = 0
@@ -194,7 +206,7 @@ local function decide(asked)
   if code then
     return code, decisive, next_change
   elseif is_uninvited(asked.holder) then
-    return UNINVITED
+    return turn_away(asked)
   end
   local absent = first_item(asked, function(item) return not item.object.epoch end)
   if absent then
@@ -218,11 +230,9 @@ local function decide(asked)
   return wait_in_line(asked)
 end
 
--- Returns when enough starts have left an object's window for `permits` more, and one for each waiter. With a cap,
--- waiters may be passed.
+-- Returns when enough starts have left an object's window for `permits` more.
 local function room_at(object, permits)
-  local waiters = object.cap and 0 or call('ZCARD', object.queue)
-  local lacking = in_use(object) + math.min(permits + waiters, object.permits) - object.permits
+  local lacking = in_use(object) + math.min(permits, object.permits) - object.permits
   local rank = lacking - 1
   if object.extra > 0 then
     rank = math.max(0, rank - object.extra) -- the earliest that it can be, if the first starts tell no more
@@ -238,16 +248,32 @@ local function room_at(object, permits)
   return last and score_of(last) or NOW
 end
 
--- Returns when enough starts of a namespace have left an object's window for `permits` more within its cap.
+-- Returns when enough starts of a namespace have left an object's window for `permits` more within its cap. If the
+-- first starts tell no more, that is the earliest that it can be.
 local function share_at(object, namespace, permits)
-  local lacking, moment = shares.of(object, namespace) + permits - object.cap, NOW
-  local rows = lacking > 0 and members(object.leases, 0, LONGEST_ARGS, 'WITHSCORES') or {}
-  for i = 1, #rows, 2 do
-    if lacking > 0 and namespace_of(rows[i]) == namespace then
-      lacking, moment = lacking - tonumber(call('HGET', object.weights, rows[i]) or 1), score_of(rows[i + 1])
+  local lacking, moment = shares.of(object, namespace) + math.min(permits, object.cap) - object.cap, NOW
+  for rank = 0, LONGEST_ARGS - 1, PAGE do
+    local rows = lacking > 0 and may_go_on() and members(object.leases, rank, PAGE, 'WITHSCORES') or {}
+    for i = 1, #rows, 2 do
+      moment = lacking > 0 and score_of(rows[i + 1]) or moment
+      if lacking > 0 and namespace_of(rows[i]) == namespace then
+        lacking = lacking - tonumber(object.extra > 0 and call('HGET', object.weights, rows[i]) or 1)
+      end
     end
   end
   return moment
+end
+
+-- Returns when an object's window has room for a request, and for one start of each waiter that goes before it.
+local function turn_at(object, holder, permits)
+  if not object.cap then
+    return room_at(object, permits + call('ZCARD', object.queue))
+  end
+  local own, waiting, ahead = namespace_of(holder), shares.count(object.queue, nil, BACKFILL_SCAN), 0
+  for namespace, count in pairs(waiting) do
+    ahead = ahead + math.min(count, math.max(0, object.cap - shares.of(object, namespace)))
+  end
+  return math.max(room_at(object, permits + ahead), share_at(object, own, permits + (waiting[own] or 0)))
 end
 
 -- Returns the time until the windows of a refused request have room for it, or nil if none lacks room.
@@ -256,8 +282,7 @@ local function retry_after(asked)
   for _, item in ipairs(asked.items) do
     local object = item.object
     if object.window and object.permits > 0 then
-      local shared = object.cap and share_at(object, namespace_of(asked.holder), item.permits) or NOW
-      moment = math.max(moment, shared, room_at(object, item.permits))
+      moment = math.max(moment, turn_at(object, asked.holder, item.permits))
     end
   end
   return moment > NOW and until_moment(moment) or nil

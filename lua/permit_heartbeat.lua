@@ -6,6 +6,7 @@
 
 --@import enqueue: await_creation
 --@import finish: WATCHERS, finish, look_again, note_look
+--@import guests: is_uninvited
 --@import key_lists: key_lists
 --@import leases: moment_for, set_expiry
 --@import names: is_parked, lease_key, request_key, sequence_key
@@ -77,7 +78,8 @@ local function state_of(request)
       await_creation(object)
     end
   end
-  if not places or state == GRANTED and #places < #request.items then
+  if not places or state == GRANTED and #places < #request.items
+    or state == QUEUED and is_uninvited(request.holder) then
     return LOST, request.since, -1
   end
   for _, item in ipairs(state == QUEUED and #request.items > 1 and request.items or {}) do

@@ -61,7 +61,7 @@ local function append_namespaces(reply, object)
   local used, waiting, names = {}, {}, {}
   if object.cap or call('HGET', object.meta, 'shared') then
     local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
-    used = object.shares or shares.count(object.leases, is_weighted and object.weights)
+    used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
     waiting = shares.count(object.queue)
   end
   for name in pairs(used) do
@@ -83,6 +83,11 @@ operation('permit_read', FREES, function()
   local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = object_for()
+  if object.cap and object.extra > 0 and in_use(object) - object.extra <= LONGEST_ARGS then
+    shares.recount(object) -- two resizes by an earlier release can leave the stamp as it was
+  elseif object.cap then
+    shares.all(object) -- before the end of the call, which stores a new count
+  end
   finish()
   if not object.epoch then
     return {ABSENT, -1}

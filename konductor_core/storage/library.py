@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_c47ee7ed2b"
+NAME: Final = "konductor_4e45d3bcc3"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -50,8 +50,8 @@ OPERATIONS: Final = (
     "waitgroup_wait",
 )
 SOURCE: Final = """\
-#!lua name=konductor_c47ee7ed2b
-local LIBRARY = 'konductor_c47ee7ed2b'
+#!lua name=konductor_4e45d3bcc3
+local LIBRARY = 'konductor_4e45d3bcc3'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -65,13 +65,15 @@ local WAITER_TTL = 60000
 local lib = {}
 local call, try -- redis.call and redis.pcall, which do not exist while the library is loaded
 local KEY, ARGV -- the key that routes the call, and the arguments
-local PREFIX -- the beginning of all keys of the namespace: 'konductor:{ns}:'
+local PREFIX, NAMESPACE -- the beginning of all keys of the namespace, 'konductor:{ns}:', and its name
 local NOW, NOW_US -- the server's time, in milliseconds and in microseconds
 local OBJECTS -- the objects with permits that the call has opened, in order and by id
 local STEPS -- how many more steps the call may take in loops over data of any length
 local TEXT -- how many more characters the call may read of lists
 local CALLER, CALLER_TOKENS -- the request that the call is for, if it waits, and the tokens it got
 local CALLER_AT -- the object for which that request stays in the queue
+local INVITED -- the guests of the namespace, once the call has read them
+local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for last, and the answer
 local PAGE = 25
 local LONGEST_TEXT = 16777216
 local function read_clock()
@@ -81,7 +83,7 @@ local function read_clock()
 end
 local function begin_call(keys, args)
   KEY, ARGV = keys[1] or '', args
-  PREFIX = string.match(KEY, '^konductor:{[^}]+}:')
+  PREFIX, NAMESPACE = string.match(KEY, '^(konductor:{([^}]+)}:)')
   if not PREFIX then
     error('KONDUCTOR the key must begin with konductor:{<namespace>}:, got ' .. KEY)
   end
@@ -91,6 +93,7 @@ local function begin_call(keys, args)
   STEPS = 10000
   TEXT = LONGEST_TEXT
   CALLER, CALLER_TOKENS, CALLER_AT = false, false, false
+  INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil
 end
 local function may_go_on()
   STEPS = STEPS - 1
@@ -239,12 +242,15 @@ local function guests_key()
   return PREFIX .. 'guests'
 end
 local function namespace_of(holder)
-  return string.byte(holder) == 64 and string.match(string.sub(holder, 2, 65), '^([-a-z0-9]+)/')
-    or string.sub(PREFIX, 12, -3)
+  if holder ~= LAST_HOLDER then
+    local namespace = string.match(holder, '^@([-a-z0-9]+)/')
+    LAST_HOLDER, LAST_NAMESPACE = holder, namespace and #namespace <= 63 and namespace or NAMESPACE
+  end
+  return LAST_NAMESPACE
 end
 local function guest_of(holder)
-  local namespace = string.byte(holder) == 64 and namespace_of(holder)
-  return namespace ~= string.sub(PREFIX, 12, -3) and namespace
+  local namespace = namespace_of(holder)
+  return namespace ~= NAMESPACE and namespace
 end
 local function waiters_key(meta)
   return meta .. ':waiters'
@@ -645,8 +651,8 @@ do
       return
     end
     object.used = use == MAKES
-    local version = call('HGET', object.parent, 'keyed')
-    if version and version == object.keyed then
+    local version, cap = unpack(call('HMGET', object.parent, 'keyed', 'cap'))
+    if version and version == object.keyed and (not cap) == (not object.cap) then -- earlier releases copy no cap
       return
     end
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
@@ -818,6 +824,8 @@ end)
 end
 do
 local guest_of, guests_key = lib.names.guest_of, lib.names.guests_key
+local LONGEST_NOTE = 262144 -- characters, as in all annotations of a namespace
+local CHARACTERS_PER_STEP = 5000
 local function pod_fields(holder)
   if guest_of(holder) then
     return 'guestpod', 'guestuid'
@@ -828,41 +836,62 @@ local function read_pod(key)
   local t = weigh(call('HMGET', key, 'guestpod', 'guestuid', 'pod', 'uid'))
   return t[1] or t[3], t[2] or t[4]
 end
+local function copy_pod(request, lease)
+  local t = call('HMGET', request, 'guestpod', 'guestuid')
+  if t[1] and t[2] and t[2] ~= '' then
+    call('HSET', lease, 'guestpod', t[1], 'guestuid', t[2])
+  end
+end
 local function is_uninvited(holder)
   local guest = guest_of(holder)
-  local invited = guest and call('GET', guests_key())
-  if not invited then
+  if guest and INVITED == nil then
+    local note = try('GET', guests_key())
+    INVITED = type(note) == 'string' and #note <= LONGEST_NOTE and ' ' .. note .. ' '
+  end
+  if not guest or not INVITED or STEPS < 0 and #INVITED >= CHARACTERS_PER_STEP then
     return false
   end
-  STEPS = STEPS - math.floor(#invited / 5000)
-  return not string.find(' ' .. invited .. ' ', ' ' .. guest .. ' ', 1, true)
+  STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
+  return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
 end
-lib.guests = {is_uninvited=is_uninvited, pod_fields=pod_fields, read_pod=read_pod}
+lib.guests = {copy_pod=copy_pod, is_uninvited=is_uninvited, pod_fields=pod_fields, read_pod=read_pod}
 end
 do
 local set = lib.journal.set
 local namespace_of = lib.names.namespace_of
 local LONGEST_FIELD = 50000 -- characters
+local CHARACTERS_PER_STEP = 500
 local NAMES_PER_STEP = 4
 local shares = {}
-local function stamp_of(object)
-  object.count = object.count or call('ZCARD', object.leases)
-  return text(object.grants) .. '/' .. text(object.count) .. '/' .. text(object.extra)
-end
-function shares.load(object)
-  local m = call('HMGET', object.meta, 'shares', 'queued')
-  local stored = m[1] and #m[1] <= LONGEST_FIELD and m[1] or ''
-  STEPS = STEPS - math.floor(#stored / 100)
-  object.queued = m[2] and #m[2] <= LONGEST_FIELD and m[2]
-  if string.match(stored, '^%S+') == stamp_of(object) then
-    object.shares = {}
-    for namespace, permits in string.gmatch(stored, ' ([^ =]+)=(%d+)') do
-      object.shares[namespace] = tonumber(permits)
-    end
+function shares.load(object, stored, token)
+  local stamp, extra, total, sums
+  if stored and #stored <= LONGEST_FIELD then
+    stamp, extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
   end
+  object.shares = {
+    stored = stored or '', token = token or '', sums = stamp == token and tonumber(extra) == object.extra and sums,
+    total = total and tonumber(total), uncounted = false,
+  }
 end
-function shares.count(zset, weights)
-  local holders = members(zset, 0, math.min(LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
+local function find(sums, namespace)
+  if #sums >= CHARACTERS_PER_STEP then
+    STEPS = STEPS - math.floor(#sums / CHARACTERS_PER_STEP)
+  end
+  local first, last = string.find(sums, ' ' .. namespace .. '=', 1, true)
+  if not first then
+    return 0, 1, 1
+  end
+  local digits = string.match(sums, '^%d*', last + 1)
+  return tonumber(digits) or 0, first, last + 1 + #digits
+end
+function shares.load_queued(object)
+  local stored = call('HGET', object.meta, 'queued') or ''
+  local waiters, words = string.match(#stored <= LONGEST_FIELD and stored or '', '^(%d+)(.*)')
+  object.shares.stored_queued, object.queued = stored, waiters and tonumber(waiters) == object.waiters and words
+  STEPS = STEPS - math.floor(#(words or '') / CHARACTERS_PER_STEP)
+end
+function shares.count(zset, weights, limit)
+  local holders = members(zset, 0, math.min(limit or LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
   local sums, total = {}, 0
   STEPS = STEPS - math.floor(#holders / NAMES_PER_STEP)
   for _, holder in ipairs(holders) do
@@ -871,42 +900,74 @@ function shares.count(zset, weights)
   end
   return sums, total
 end
-function shares.of(object, namespace)
-  if not object.shares then
-    local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
-    object.shares, object.uncounted = sums, call('ZCARD', object.leases) + object.extra - total
+function shares.recount(object)
+  local state, words = object.shares, {''}
+  local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
+  for namespace, permits in pairs(sums) do
+    words[#words + 1] = namespace .. '=' .. text(permits)
   end
-  return (object.shares[namespace] or 0) + (object.uncounted or 0)
+  state.sums, state.total = table.concat(words, ' '), total
+  state.uncounted = math.max(0, call('ZCARD', object.leases) + object.extra - total)
+end
+local function sums_of(object)
+  local state = object.shares
+  if not state.uncounted then
+    object.count, state.uncounted = object.count or call('ZCARD', object.leases), 0
+    if not state.sums or state.total ~= object.count + object.extra then
+      shares.recount(object)
+    end
+  end
+  return state.sums
+end
+function shares.of(object, namespace)
+  return find(sums_of(object), namespace) + object.shares.uncounted
+end
+function shares.all(object)
+  local used = {}
+  for namespace, permits in string.gmatch(sums_of(object), ' ([^ =]+)=(%d+)') do
+    used[namespace] = tonumber(permits)
+  end
+  return used
 end
 function shares.allow(object, holder, permits)
-  return not object.cap or shares.of(object, namespace_of(holder)) + permits <= object.cap
+  local count = object.count or PAGE
+  return not object.cap or count < PAGE and count + object.extra + permits <= object.cap
+    or shares.of(object, namespace_of(holder)) + permits <= object.cap
 end
 function shares.add(object, holder, permits)
-  if object.shares then
+  local state = object.shares
+  if state.sums then
     local namespace = namespace_of(holder)
-    local sum = (object.shares[namespace] or 0) + permits
-    object.shares[namespace] = sum > 0 and sum or nil
+    local before, first, next_word = find(state.sums, namespace)
+    local sum = math.max(0, before + permits)
+    local word = sum > 0 and string.format(' %s=%d', namespace, sum) or ''
+    state.sums = string.sub(state.sums, 1, first - 1) .. word .. string.sub(state.sums, next_word)
+    state.total = state.total + sum - before
   end
 end
 function shares.save(object)
-  if object.shares and object.epoch and object.changed and (object.uncounted or 0) == 0 then
-    local words = {stamp_of(object)}
-    for namespace, permits in pairs(object.shares) do
-      words[#words + 1] = namespace .. '=' .. text(permits)
-    end
-    set(object, 'shares', table.concat(words, ' '))
+  local state, field = object.shares, ''
+  if state.sums and state.total > 0 and (state.uncounted or 0) == 0 then
+    field = string.format('%s/%d/%d%s', object.fields.token or state.token, object.extra, state.total, state.sums)
+  end
+  if field ~= state.stored then
+    set(object, 'shares', field)
+  end
+  if object.waiters > 0 or state.stored_queued then
+    field = object.queued and text(object.waiters) .. object.queued or ''
+    object.fields.queued = field ~= state.stored_queued and field or nil
   end
 end
 function shares.note_waiter(object, holder)
-  local word = object.queued and namespace_of(holder) .. ' '
-  if word and not string.find(' ' .. object.queued, ' ' .. word, 1, true) then
+  local word = object.queued and ' ' .. namespace_of(holder)
+  if word and not string.find(object.queued .. ' ', word .. ' ', 1, true) then
     object.queued = object.queued .. word
-    set(object, 'queued', object.queued)
   end
 end
 function shares.forget(object)
   call('HDEL', object.meta, 'shares', 'queued')
-  object.shares, object.uncounted, object.queued, object.fields.shares, object.fields.queued = nil, nil, nil, nil, nil
+  shares.load(object, false, text(object.token))
+  object.queued = nil
 end
 lib.shares = {shares=shares}
 end
@@ -935,7 +996,7 @@ local function in_use(object)
 end
 local function fits(object, holder, permits)
   return object.epoch and not object.done and object.permits - in_use(object) >= permits
-    and shares.allow(object, holder, permits)
+    and (not object.cap or shares.allow(object, holder, permits))
 end
 local function is_too_large(object, permits)
   return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
@@ -969,15 +1030,14 @@ local function drop_lease(object, holder)
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true
-  shares.add(object, holder, -1)
-  if object.extra > 0 then
-    local permits = call('HGET', object.weights, holder)
-    if permits then
-      call('HDEL', object.weights, holder)
-      object.extra = object.extra - (tonumber(permits) - 1)
-      set(object, 'extra', text(object.extra))
-      shares.add(object, holder, 1 - tonumber(permits))
-    end
+  local permits = object.extra > 0 and call('HGET', object.weights, holder)
+  if permits then
+    call('HDEL', object.weights, holder)
+    object.extra = object.extra - (tonumber(permits) - 1)
+    set(object, 'extra', text(object.extra))
+  end
+  if object.cap then
+    shares.add(object, holder, -tonumber(permits or 1))
   end
   return true
 end
@@ -1023,6 +1083,8 @@ local function look(object)
   object.waiters = call('HLEN', object.waiting)
   if object.waiters == 0 then
     check_types(object, TYPES)
+  elseif object.cap then
+    shares.load_queued(object)
   end
   object.expiry_before = next_expiry(object)
   object.head_before = head_of(object)
@@ -1066,23 +1128,26 @@ local function conclude(object)
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
   end
-  shares.save(object)
+  if object.cap and object.epoch then
+    shares.save(object)
+  end
   save(object)
 end
 local function terms_of(object)
   if not object.terms then
     local m = call('HMGET', object.meta, 'policy', 'bypass', 'watched', 'waited', 'longest', 'offered',
-      'guarded')
+      'guarded', 'several')
     object.terms = {
       policy = m[1], bypass = tonumber(m[2]) or 0, watched = tonumber(m[3]) or 0, waited = tonumber(m[4]) or 0,
       longest = tonumber(m[5]) or 0, offered = tonumber(m[6]) or 0, guarded = tonumber(m[7]) or 0,
+      several = m[8],
     }
   end
   return object.terms
 end
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -1090,14 +1155,14 @@ local function open(id, meta)
     extra = tonumber(m[5]) or 0, grants = tonumber(m[6]) or 0, expiries = tonumber(m[7]) or 0,
     calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
     kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
-    wanted = tonumber(m[14] or '') or 0, cap = tonumber(m[15] or ''), count = false, ends = false, offers = 0,
+    wanted = tonumber(m[14] or '') or 0, cap = m[15] and tonumber(m[15]), count = false, ends = false, offers = 0,
     skipped = 0,
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
   if object.cap then
-    shares.load(object)
+    shares.load(object, m[16], m[4])
   end
   if object.calm <= NOW then
     look(object)
@@ -1162,7 +1227,9 @@ local function set_permits(object, holder, permits, before)
   end
   object.extra = object.extra + permits - before
   object.has_new_parts = true
-  shares.add(object, holder, permits - before)
+  if object.cap then
+    shares.add(object, holder, permits - before)
+  end
   set(object, 'extra', text(object.extra))
 end
 local function is_cancelled(request)
@@ -1174,7 +1241,9 @@ local function add_lease(object, holder, moment)
   end
   object.count = object.count and object.count + 1
   object.ends = object.ends and math.min(object.ends, moment)
-  shares.add(object, holder, 1)
+  if object.cap then
+    shares.add(object, holder, 1)
+  end
   if guest_of(holder) then
     set(object, 'shared', '1')
   end
@@ -1236,10 +1305,10 @@ lib.leases = {add_lease=add_lease, describe_lease=describe_lease, grant=grant, i
   ttl_for=ttl_for}
 end
 do
-local is_uninvited = lib.guests.is_uninvited
+local copy_pod, is_uninvited = lib.guests.copy_pod, lib.guests.is_uninvited
 local record, wake = lib.journal.record, lib.journal.wake
-local is_parked, lease_key, request_key, wake_key = lib.names.is_parked, lib.names.lease_key,
-  lib.names.request_key, lib.names.wake_key
+local guest_of, is_parked, lease_key, request_key, wake_key = lib.names.guest_of, lib.names.is_parked,
+  lib.names.lease_key, lib.names.request_key, lib.names.wake_key
 local entry_of, object_named = lib.permits.entry_of, lib.permits.object_named
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local LONGEST_ITEMS = 50000 -- characters
@@ -1285,6 +1354,9 @@ local function confirm(object, holder, request)
   call('HDEL', lease_key(object, holder), 'claim')
   forget_waiter(object, holder)
   if request then
+    if guest_of(holder) then
+      copy_pod(request_key(request), lease_key(object, holder))
+    end
     call('UNLINK', request_key(request), wake_key(request))
   end
 end
@@ -1366,14 +1438,13 @@ lib.requests = {confirm=confirm, forget_waiter=forget_waiter, gone_from=gone_fro
   request_of=request_of}
 end
 do
-local set = lib.journal.set
 local namespace_of = lib.names.namespace_of
 local head_of, terms_of = lib.permits.head_of, lib.permits.terms_of
 local request_of = lib.requests.request_of
 local shares = lib.shares.shares
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
-  return (passed[namespace] or 0) >= BACKFILL_SCAN or shares.of(object, namespace) >= object.cap
+  return passed[namespace] and passed[namespace].blocker or shares.of(object, namespace) >= object.cap
 end
 local function are_all_blocked(object, passed)
   for namespace in string.gmatch(object.queued or '', '%S+') do
@@ -1383,13 +1454,24 @@ local function are_all_blocked(object, passed)
   end
   return object.queued and true
 end
+local function note_queued(object, seen, rank)
+  local before, total = shares.count(object.queue, nil, rank)
+  local words = {''}
+  for namespace in pairs(before) do
+    seen[namespace] = true
+  end
+  for namespace in pairs(seen) do
+    words[#words + 1] = namespace
+  end
+  object.queued = total == rank and table.concat(words, ' ') or nil
+end
 local function next_holder(object, rank, passed)
   if not object.cap then
     return rank == 0 and head_of(object) or rank > 0 and call('ZRANGE', object.queue, rank, rank)[1], rank
   elseif not head_of(object) or are_all_blocked(object, passed) then
     return nil
   end
-  local seen, words, is_whole = {}, '', rank == 0
+  local seen, first = {}, rank
   while may_go_on() do
     local page = members(object.queue, rank, PAGE)
     for i, holder in ipairs(page) do
@@ -1398,14 +1480,11 @@ local function next_holder(object, rank, passed)
         if not is_blocked(object, namespace, passed) then
           return holder, rank + i - 1
         end
-        seen[namespace], words = true, words .. namespace .. ' '
+        seen[namespace] = true
       end
     end
     if #page < PAGE then
-      if is_whole then
-        object.queued = words
-        set(object, 'queued', words)
-      end
+      note_queued(object, seen, first)
       break
     end
     rank = rank + PAGE
@@ -1430,10 +1509,11 @@ local function next_contender(object, rank, passed)
       return request, at
     elseif request then
       local namespace = namespace_of(holder)
-      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW
-      passed[namespace] = may_pass and (passed[namespace] or 0) + 1 or BACKFILL_SCAN
-      rank = at + 1
+      local count = passed[namespace] and passed[namespace].count + 1 or 1
+      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW and count < BACKFILL_SCAN
+      passed[namespace] = {count = count, blocker = not may_pass and request}
     end
+    rank = request and at + 1 or at
   end
   return nil
 end
@@ -1600,22 +1680,40 @@ local function enter_queue(object, request, permits)
   if object.epoch and guest_of(holder) then
     set(object, 'shared', '1')
   end
+  if object.epoch and object.cap and #request.items > 1 then
+    terms_of(object).several = '1'
+    set(object, 'several', '1')
+  end
   record(object, 'queued', request.holder, '', text(permits), 'seq=' .. text(request.seq) .. ' priority=' ..
     text(request.priority))
 end
-local function has_turn(object, request)
+local function is_held_back(object, request)
   if object.waiters > 0 then
     promote(object)
   end
   local passed = {}
   local first = next_contender(object, 0, passed)
-  if passed[namespace_of(request.holder)] and not (first and first.id == request.id) then
-    return false -- a larger request of its namespace waits for the cap
+  local own = object.cap and passed[namespace_of(request.holder)]
+  return own and own.blocker and tonumber(order_of(own.blocker)) < tonumber(order_of(request)), first
+end
+local function has_turn(object, request)
+  local is_behind, first = is_held_back(object, request)
+  if is_behind then
+    return false
   elseif not first or entry_of(object, first) == entry_of(object, request) then
     return STEPS >= 0
   end
   return tonumber(order_of(request)) < tonumber(order_of(first))
     or terms_of(object).policy == 'Backfill' and first.aged > NOW
+end
+local function is_capped(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    if object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
+      return true
+    end
+  end
+  return false
 end
 local function places_for(request, at)
   local places = {}
@@ -1623,8 +1721,7 @@ local function places_for(request, at)
     places[i] = item
     local object = item.object
     if not fits(object, request.holder, item.permits) or (object ~= at and not has_turn(object, request)) then
-      local keeps_turns = (request.moves or 0) >= #request.items and shares.allow(object, request.holder, item.permits)
-      return keeps_turns and places or {item}
+      return (request.moves or 0) >= #request.items and not is_capped(request) and places or {item}
     end
   end
   return {}
@@ -1694,7 +1791,9 @@ local is_parked, request_key, wake_key = lib.names.is_parked, lib.names.request_
 local entry_of, in_use, object_named, terms_of = lib.permits.entry_of, lib.permits.in_use,
   lib.permits.object_named, lib.permits.terms_of
 local mark_waiter, settle = lib.places.mark_waiter, lib.places.settle
-local leave_queue, promote = lib.requests.leave_queue, lib.requests.promote
+local leave_queue, promote, read_request = lib.requests.leave_queue, lib.requests.promote,
+  lib.requests.read_request
+local shares = lib.shares.shares
 local function count_wait(object, request)
   local terms = terms_of(object)
   local waited = math.max(0, NOW - request.since)
@@ -1735,6 +1834,17 @@ local function admit(request)
     wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))
   end
 end
+local function open_others(object, rank)
+  for _, holder in ipairs(members(object.queue, rank, PAGE)) do
+    local id = may_go_on() and call('HGET', object.waiting, holder)
+    local request = id and read_request(id)
+    for _, item in ipairs(request and (request.moves or 0) >= #request.items and request.items or {}) do
+      if may_go_on() then
+        object_named(item.id)
+      end
+    end
+  end
+end
 local function serve_queue(object)
   local rank, passed, bypassed, progress = 0, {}, 0, false
   while in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
@@ -1745,7 +1855,13 @@ local function serve_queue(object)
     local can_go, has_moved = settle(request, object)
     if can_go then
       admit(request)
-      rank, passed, bypassed, progress = 0, {}, 0, true
+      if object.cap and terms_of(object).several and not shares.allow(object, request.holder, 1) then
+        open_others(object, at)
+      end
+      rank, progress = at, true -- those that wait for a cap still do
+      if bypassed > 0 or #request.items > 1 then
+        rank, passed, bypassed = 0, {}, 0
+      end
     elseif has_moved then
       rank, progress = at, true
     elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then
@@ -1872,10 +1988,10 @@ lib.finish = {WATCHERS=WATCHERS, finish=finish, look_again=look_again, next_mome
   note_look=note_look}
 end
 do
-local record, save, wake = lib.journal.record, lib.journal.save, lib.journal.wake
+local record, save, set, wake = lib.journal.record, lib.journal.save, lib.journal.set, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
-local lease_key = lib.names.lease_key
+local guest_of, lease_key = lib.names.guest_of, lib.names.lease_key
 local drop_lease, entry_of, is_too_large, object_named, object_of_key = lib.permits.drop_lease,
   lib.permits.entry_of, lib.permits.is_too_large, lib.permits.object_named, lib.permits.object_of_key
 local leave_queue, order_of, read_request, request_of = lib.requests.leave_queue, lib.requests.order_of,
@@ -1928,10 +2044,13 @@ do
     if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
       return false
     end
-    local former = lifecycle.former_epoch(object)
+    local former, shared = lifecycle.former_epoch(object), call('HGET', object.meta, 'shared')
     call('UNLINK', object.meta)
     call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
       unpack(object.window and {'window', text(object.window)} or {}))
+    if shared then
+      call('HSET', object.meta, 'shared', '1')
+    end
     for _, part in ipairs({object.meta, object.leases, object.weights}) do
       call('PEXPIRE', part, MEMORY_TTL)
     end
@@ -1963,12 +2082,14 @@ do
     object.calm = 0
     object.done = false
     object.expiries = 0
-    call('HDEL', object.meta, 'window', 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
+    call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
       'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
     call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',
       text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
     object.fields = {}
-    shares.forget(object)
+    if object.cap then
+      shares.forget(object)
+    end
     object.changed = true
     if object.keyed and not object.parent and not former then
       keys.end_all(object)
@@ -2003,13 +2124,19 @@ do
   end
   local function eject(object, holder)
     local request = request_of(object, holder)
+    if guest_of(holder) then
+      set(object, 'shared', '1') -- it may have waited for the object's creation
+    end
     if request and object.is_new and #request.items > 1 then
       leave_queue(object, holder)
       wake(request.id, 'look')
       return true
     end
     for _, item in ipairs(request and request.items or {}) do
-      if item.id == object.id and is_too_large(object, item.permits) then
+      if object.cap and item.id ~= object.id and may_go_on() then
+        set(object, 'several', '1')
+        object_named(item.id) -- under a lower cap, the request may have to give up its turn there
+      elseif item.id == object.id and is_too_large(object, item.permits) then
         for _, other in ipairs(request.items) do
           leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
         end
@@ -2044,12 +2171,17 @@ do
     end
     call('HSET', object.meta, unpack(fields))
     object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
-    object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
-    if object.cap and not spec.cap then
-      call('HDEL', object.meta, 'cap')
+    if object.window and not spec.window then
+      call('HDEL', object.meta, 'window')
     end
+    if object.cap and not spec.cap then
+      call('HDEL', object.meta, 'cap', 'several')
+    end
+    if (not object.cap) ~= (not spec.cap) then
+      shares.forget(object)
+    end
+    object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
     object.cap = tonumber(spec.cap or '')
-    shares.forget(object)
     eject_all(object)
   end
   lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap'}
@@ -2291,7 +2423,7 @@ local function append_namespaces(reply, object)
   local used, waiting, names = {}, {}, {}
   if object.cap or call('HGET', object.meta, 'shared') then
     local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
-    used = object.shares or shares.count(object.leases, is_weighted and object.weights)
+    used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
     waiting = shares.count(object.queue)
   end
   for name in pairs(used) do
@@ -2312,6 +2444,11 @@ operation('permit_read', FREES, function()
   local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
   local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = object_for()
+  if object.cap and object.extra > 0 and in_use(object) - object.extra <= LONGEST_ARGS then
+    shares.recount(object) -- two resizes by an earlier release can leave the stamp as it was
+  elseif object.cap then
+    shares.all(object) -- before the end of the call, which stores a new count
+  end
   finish()
   if not object.epoch then
     return {'absent', -1}
@@ -2393,7 +2530,7 @@ end)
 end
 do
 local has_contender = lib.contenders.has_contender
-local pod_fields, read_pod = lib.guests.pod_fields, lib.guests.read_pod
+local is_uninvited, pod_fields, read_pod = lib.guests.is_uninvited, lib.guests.pod_fields, lib.guests.read_pod
 local record = lib.journal.record
 local moment_for, set_expiry, set_permits, ttl_for = lib.leases.moment_for, lib.leases.set_expiry,
   lib.leases.set_permits, lib.leases.ttl_for
@@ -2435,6 +2572,8 @@ local function objection(ask, item)
   local object, more = item.object, item.permits - item.lease.permits
   if more ~= 0 and is_fixed(object) then
     return 'fixed'
+  elseif more > 0 and is_uninvited(ask.holder) then
+    return 'uninvited'
   elseif more > 0 and is_too_large(object, item.permits) then
     return 'impossible'
   elseif more > 0 and (has_contender(object, ask.holder) or not fits(object, ask.holder, more)) then
@@ -2608,7 +2747,7 @@ lib.enqueue = {await_creation=await_creation, challenge=challenge, join_queues=j
 end
 do
 local stand_guard = lib.claims.stand_guard
-local has_contender = lib.contenders.has_contender
+local BACKFILL_SCAN, has_contender = lib.contenders.BACKFILL_SCAN, lib.contenders.has_contender
 local challenge, join_queues, keep_request, use_reservation = lib.enqueue.challenge, lib.enqueue.join_queues,
   lib.enqueue.keep_request, lib.enqueue.use_reservation
 local finish, look_again, note_look = lib.finish.finish, lib.finish.look_again, lib.finish.note_look
@@ -2736,6 +2875,16 @@ local function step_aside(asked)
     end
   end
 end
+local function turn_away(asked)
+  for _, item in ipairs(asked.items) do
+    if stands_in(item.object, asked) then
+      leave_queue(item.object, entry_of(item.object, asked))
+      record(item.object, 'abandoned', asked.holder, '', '', '')
+    end
+    key_lists.unwant(item.object, asked.id)
+  end
+  return 'uninvited'
+end
 local function continue(asked)
   local held = 0
   for _, item in ipairs(asked.items) do
@@ -2779,7 +2928,7 @@ local function decide(asked)
   if code then
     return code, decisive, next_change
   elseif is_uninvited(asked.holder) then
-    return 'uninvited'
+    return turn_away(asked)
   end
   local absent = first_item(asked, function(item) return not item.object.epoch end)
   if absent then
@@ -2803,8 +2952,7 @@ local function decide(asked)
   return wait_in_line(asked)
 end
 local function room_at(object, permits)
-  local waiters = object.cap and 0 or call('ZCARD', object.queue)
-  local lacking = in_use(object) + math.min(permits + waiters, object.permits) - object.permits
+  local lacking = in_use(object) + math.min(permits, object.permits) - object.permits
   local rank = lacking - 1
   if object.extra > 0 then
     rank = math.max(0, rank - object.extra) -- the earliest that it can be, if the first starts tell no more
@@ -2820,22 +2968,34 @@ local function room_at(object, permits)
   return last and score_of(last) or NOW
 end
 local function share_at(object, namespace, permits)
-  local lacking, moment = shares.of(object, namespace) + permits - object.cap, NOW
-  local rows = lacking > 0 and members(object.leases, 0, LONGEST_ARGS, 'WITHSCORES') or {}
-  for i = 1, #rows, 2 do
-    if lacking > 0 and namespace_of(rows[i]) == namespace then
-      lacking, moment = lacking - tonumber(call('HGET', object.weights, rows[i]) or 1), score_of(rows[i + 1])
+  local lacking, moment = shares.of(object, namespace) + math.min(permits, object.cap) - object.cap, NOW
+  for rank = 0, LONGEST_ARGS - 1, PAGE do
+    local rows = lacking > 0 and may_go_on() and members(object.leases, rank, PAGE, 'WITHSCORES') or {}
+    for i = 1, #rows, 2 do
+      moment = lacking > 0 and score_of(rows[i + 1]) or moment
+      if lacking > 0 and namespace_of(rows[i]) == namespace then
+        lacking = lacking - tonumber(object.extra > 0 and call('HGET', object.weights, rows[i]) or 1)
+      end
     end
   end
   return moment
+end
+local function turn_at(object, holder, permits)
+  if not object.cap then
+    return room_at(object, permits + call('ZCARD', object.queue))
+  end
+  local own, waiting, ahead = namespace_of(holder), shares.count(object.queue, nil, BACKFILL_SCAN), 0
+  for namespace, count in pairs(waiting) do
+    ahead = ahead + math.min(count, math.max(0, object.cap - shares.of(object, namespace)))
+  end
+  return math.max(room_at(object, permits + ahead), share_at(object, own, permits + (waiting[own] or 0)))
 end
 local function retry_after(asked)
   local moment = NOW
   for _, item in ipairs(asked.items) do
     local object = item.object
     if object.window and object.permits > 0 then
-      local shared = object.cap and share_at(object, namespace_of(asked.holder), item.permits) or NOW
-      moment = math.max(moment, shared, room_at(object, item.permits))
+      moment = math.max(moment, turn_at(object, asked.holder, item.permits))
     end
   end
   return moment > NOW and until_moment(moment) or nil
@@ -2885,6 +3045,7 @@ do
 local await_creation = lib.enqueue.await_creation
 local WATCHERS, finish, look_again, note_look = lib.finish.WATCHERS, lib.finish.finish, lib.finish.look_again,
   lib.finish.note_look
+local is_uninvited = lib.guests.is_uninvited
 local key_lists = lib.key_lists.key_lists
 local moment_for, set_expiry = lib.leases.moment_for, lib.leases.set_expiry
 local is_parked, lease_key, request_key, sequence_key = lib.names.is_parked, lib.names.lease_key,
@@ -2945,7 +3106,8 @@ local function state_of(request)
       await_creation(object)
     end
   end
-  if not places or state == 'granted' and #places < #request.items then
+  if not places or state == 'granted' and #places < #request.items
+    or state == 'queued' and is_uninvited(request.holder) then
     return 'lost', request.since, -1
   end
   for _, item in ipairs(state == 'queued' and #request.items > 1 and request.items or {}) do

@@ -4,13 +4,15 @@
 -- `begin_call` sets each of them.
 local call, try -- redis.call and redis.pcall, which do not exist while the library is loaded
 local KEY, ARGV -- the key that routes the call, and the arguments
-local PREFIX -- the beginning of all keys of the namespace: 'konductor:{ns}:'
+local PREFIX, NAMESPACE -- the beginning of all keys of the namespace, 'konductor:{ns}:', and its name
 local NOW, NOW_US -- the server's time, in milliseconds and in microseconds
 local OBJECTS -- the objects with permits that the call has opened, in order and by id
 local STEPS -- how many more steps the call may take in loops over data of any length
 local TEXT -- how many more characters the call may read of lists
 local CALLER, CALLER_TOKENS -- the request that the call is for, if it waits, and the tokens it got
 local CALLER_AT -- the object for which that request stays in the queue
+local INVITED -- the guests of the namespace, once the call has read them
+local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for last, and the answer
 
 -- Lists are read in pages, because users may write names of a megabyte: a list of them would take all memory of the
 -- server. A call fails once it has read more than any object of Konductor has.
@@ -25,7 +27,7 @@ end
 
 local function begin_call(keys, args)
   KEY, ARGV = keys[1] or '', args
-  PREFIX = string.match(KEY, '^konductor:{[^}]+}:')
+  PREFIX, NAMESPACE = string.match(KEY, '^(konductor:{([^}]+)}:)')
   if not PREFIX then
     error('KONDUCTOR the key must begin with konductor:{<namespace>}:, got ' .. KEY)
   end
@@ -37,6 +39,7 @@ local function begin_call(keys, args)
   STEPS = 10000
   TEXT = LONGEST_TEXT
   CALLER, CALLER_TOKENS, CALLER_AT = false, false, false
+  INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil
 end
 
 -- Takes a step of a loop over data of any length; false if the call may take no more. The server runs one function at a

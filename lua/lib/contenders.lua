@@ -1,6 +1,5 @@
 -- The waiters that contend for permits. Those of a namespace at its cap keep their places, and all others pass them.
 
---@import journal: set
 --@import names: namespace_of
 --@import permits: head_of, terms_of
 --@import requests: request_of
@@ -9,9 +8,10 @@
 
 local BACKFILL_SCAN = 128
 
--- True if no more waiters of a namespace can go. `passed` counts those of each that were too large for its cap.
+-- True if no more waiters of a namespace can go. `passed` has for each the `count` of those that were too large for its
+-- cap, and the `blocker` that holds back the rest.
 local function is_blocked(object, namespace, passed)
-  return (passed[namespace] or 0) >= BACKFILL_SCAN or shares.of(object, namespace) >= object.cap
+  return passed[namespace] and passed[namespace].blocker or shares.of(object, namespace) >= object.cap
 end
 
 -- True if all waiters are known to be of blocked namespaces, so that a long queue need not be read.
@@ -24,15 +24,27 @@ local function are_all_blocked(object, passed)
   return object.queued and true
 end
 
--- Returns the first holder from a rank on whose namespace is not blocked, and its rank. A search of the whole queue
--- that finds none notes which namespaces wait.
+-- Notes which namespaces wait: those `seen` from a rank to the end of the queue, and those before it.
+local function note_queued(object, seen, rank)
+  local before, total = shares.count(object.queue, nil, rank)
+  local words = {''}
+  for namespace in pairs(before) do
+    seen[namespace] = true
+  end
+  for namespace in pairs(seen) do
+    words[#words + 1] = namespace
+  end
+  object.queued = total == rank and table.concat(words, ' ') or nil
+end
+
+-- Returns the first holder from a rank on whose namespace is not blocked, and its rank.
 local function next_holder(object, rank, passed)
   if not object.cap then
     return rank == 0 and head_of(object) or rank > 0 and call('ZRANGE', object.queue, rank, rank)[1], rank
   elseif not head_of(object) or are_all_blocked(object, passed) then
     return nil
   end
-  local seen, words, is_whole = {}, '', rank == 0
+  local seen, first = {}, rank
   while may_go_on() do
     local page = members(object.queue, rank, PAGE)
     for i, holder in ipairs(page) do
@@ -41,14 +53,11 @@ local function next_holder(object, rank, passed)
         if not is_blocked(object, namespace, passed) then
           return holder, rank + i - 1
         end
-        seen[namespace], words = true, words .. namespace .. ' '
+        seen[namespace] = true
       end
     end
     if #page < PAGE then
-      if is_whole then
-        object.queued = words
-        set(object, 'queued', words)
-      end
+      note_queued(object, seen, first)
       break
     end
     rank = rank + PAGE
@@ -77,10 +86,11 @@ local function next_contender(object, rank, passed)
       return request, at
     elseif request then
       local namespace = namespace_of(holder)
-      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW
-      passed[namespace] = may_pass and (passed[namespace] or 0) + 1 or BACKFILL_SCAN
-      rank = at + 1
+      local count = passed[namespace] and passed[namespace].count + 1 or 1
+      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW and count < BACKFILL_SCAN
+      passed[namespace] = {count = count, blocker = not may_pass and request}
     end
+    rank = request and at + 1 or at
   end
   return nil
 end

@@ -1,7 +1,10 @@
 -- Guests: pods of other namespaces, which hold as '@<namespace>/<name>'.
 
 --@import names: guest_of, guests_key
---@export is_uninvited, pod_fields, read_pod
+--@export copy_pod, is_uninvited, pod_fields, read_pod
+
+local LONGEST_NOTE = 262144 -- characters, as in all annotations of a namespace
+local CHARACTERS_PER_STEP = 5000
 
 -- Returns the fields of a lease or request that have the name and the uid of its pod. A guest's are others: controllers
 -- of earlier releases would look for that pod in the object's namespace, not find it, and end its lease.
@@ -18,13 +21,25 @@ local function read_pod(key)
   return t[1] or t[3], t[2] or t[4]
 end
 
--- True for a guest that the controller does not list. Its Redis user keeps its rights until its leases have ended.
+-- Gives a guest's lease the pod of its request. Functions of earlier releases grant without it.
+local function copy_pod(request, lease)
+  local t = call('HMGET', request, 'guestpod', 'guestuid')
+  if t[1] and t[2] and t[2] ~= '' then
+    call('HSET', lease, 'guestpod', t[1], 'guestuid', t[2])
+  end
+end
+
+-- True for a guest that the controller does not list. Its Redis user keeps its rights until its leases have ended. A
+-- call without steps grants to no waiter, and does not search a long list for each.
 local function is_uninvited(holder)
   local guest = guest_of(holder)
-  local invited = guest and call('GET', guests_key())
-  if not invited then
+  if guest and INVITED == nil then
+    local note = try('GET', guests_key())
+    INVITED = type(note) == 'string' and #note <= LONGEST_NOTE and ' ' .. note .. ' '
+  end
+  if not guest or not INVITED or STEPS < 0 and #INVITED >= CHARACTERS_PER_STEP then
     return false
   end
-  STEPS = STEPS - math.floor(#invited / 5000)
-  return not string.find(' ' .. invited .. ' ', ' ' .. guest .. ' ', 1, true)
+  STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
+  return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
 end

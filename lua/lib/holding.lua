@@ -1,7 +1,7 @@
 -- Requests of a holder that already has a lease: it keeps the lease and its token.
 
 --@import contenders: has_contender
---@import guests: pod_fields, read_pod
+--@import guests: is_uninvited, pod_fields, read_pod
 --@import journal: record
 --@import leases: moment_for, set_expiry, set_permits, ttl_for
 --@import names: alive_key, is_parked, lease_key
@@ -52,6 +52,8 @@ local function objection(ask, item)
   local object, more = item.object, item.permits - item.lease.permits
   if more ~= 0 and is_fixed(object) then
     return FIXED
+  elseif more > 0 and is_uninvited(ask.holder) then
+    return UNINVITED
   elseif more > 0 and is_too_large(object, item.permits) then
     return IMPOSSIBLE
   elseif more > 0 and (has_contender(object, ask.holder) or not fits(object, ask.holder, more)) then

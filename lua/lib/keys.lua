@@ -99,8 +99,8 @@ do
       return
     end
     object.used = use == MAKES
-    local version = call('HGET', object.parent, 'keyed')
-    if version and version == object.keyed then
+    local version, cap = unpack(call('HMGET', object.parent, 'keyed', 'cap'))
+    if version and version == object.keyed and (not cap) == (not object.cap) then -- earlier releases copy no cap
       return
     end
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')

@@ -53,7 +53,9 @@ local function set_permits(object, holder, permits, before)
   end
   object.extra = object.extra + permits - before
   object.has_new_parts = true
-  shares.add(object, holder, permits - before)
+  if object.cap then
+    shares.add(object, holder, permits - before)
+  end
   set(object, 'extra', text(object.extra))
 end
 
@@ -69,7 +71,9 @@ local function add_lease(object, holder, moment)
   end
   object.count = object.count and object.count + 1
   object.ends = object.ends and math.min(object.ends, moment)
-  shares.add(object, holder, 1)
+  if object.cap then
+    shares.add(object, holder, 1)
+  end
   if guest_of(holder) then
     set(object, 'shared', '1')
   end

@@ -49,14 +49,17 @@ end
 
 -- Returns the namespace of a holder: 'team-a' for '@team-a/load', and that of the object for any other name.
 local function namespace_of(holder)
-  return string.byte(holder) == 64 and string.match(string.sub(holder, 2, 65), '^([-a-z0-9]+)/')
-    or string.sub(PREFIX, 12, -3)
+  if holder ~= LAST_HOLDER then
+    local namespace = string.match(holder, '^@([-a-z0-9]+)/')
+    LAST_HOLDER, LAST_NAMESPACE = holder, namespace and #namespace <= 63 and namespace or NAMESPACE
+  end
+  return LAST_NAMESPACE
 end
 
 -- Returns the namespace of a holder if it is not the object's, or false.
 local function guest_of(holder)
-  local namespace = string.byte(holder) == 64 and namespace_of(holder)
-  return namespace ~= string.sub(PREFIX, 12, -3) and namespace
+  local namespace = namespace_of(holder)
+  return namespace ~= NAMESPACE and namespace
 end
 
 -- The waiters of a latch. They stand in no queue.

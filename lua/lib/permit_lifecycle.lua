@@ -1,9 +1,9 @@
 -- Starts and ends the epochs of objects that grant permits, and gives them their specs.
 
---@import journal: record, save, wake
+--@import journal: record, save, set, wake
 --@import key_lists: key_lists
 --@import keys: keys
---@import names: lease_key
+--@import names: guest_of, lease_key
 --@import permits: drop_lease, entry_of, is_too_large, object_named, object_of_key
 --@import requests: leave_queue, order_of, read_request, request_of
 --@import retries: next_epoch, recall, remember
@@ -67,10 +67,13 @@ do
     if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
       return false
     end
-    local former = lifecycle.former_epoch(object)
+    local former, shared = lifecycle.former_epoch(object), call('HGET', object.meta, 'shared')
     call('UNLINK', object.meta)
     call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
       unpack(object.window and {'window', text(object.window)} or {}))
+    if shared then
+      call('HSET', object.meta, 'shared', '1')
+    end
     for _, part in ipairs({object.meta, object.leases, object.weights}) do
       call('PEXPIRE', part, MEMORY_TTL)
     end
@@ -110,12 +113,14 @@ do
     object.calm = 0
     object.done = false
     object.expiries = 0
-    call('HDEL', object.meta, 'window', 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
+    call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
       'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
     call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',
       text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
     object.fields = {}
-    shares.forget(object)
+    if object.cap then
+      shares.forget(object)
+    end
     object.changed = true
     if object.keyed and not object.parent and not former then
       keys.end_all(object)
@@ -159,13 +164,19 @@ do
   -- of which a new one was missing: it returns to its place in all of their queues. True if the request left.
   local function eject(object, holder)
     local request = request_of(object, holder)
+    if guest_of(holder) then
+      set(object, 'shared', '1') -- it may have waited for the object's creation
+    end
     if request and object.is_new and #request.items > 1 then
       leave_queue(object, holder)
       wake(request.id, 'look')
       return true
     end
     for _, item in ipairs(request and request.items or {}) do
-      if item.id == object.id and is_too_large(object, item.permits) then
+      if object.cap and item.id ~= object.id and may_go_on() then
+        set(object, 'several', '1')
+        object_named(item.id) -- under a lower cap, the request may have to give up its turn there
+      elseif item.id == object.id and is_too_large(object, item.permits) then
         for _, other in ipairs(request.items) do
           leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
         end
@@ -206,12 +217,17 @@ do
     end
     call('HSET', object.meta, unpack(fields))
     object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
-    object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
-    if object.cap and not spec.cap then
-      call('HDEL', object.meta, 'cap')
+    if object.window and not spec.window then
+      call('HDEL', object.meta, 'window')
     end
+    if object.cap and not spec.cap then
+      call('HDEL', object.meta, 'cap', 'several')
+    end
+    if (not object.cap) ~= (not spec.cap) then
+      shares.forget(object)
+    end
+    object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
     object.cap = tonumber(spec.cap or '')
-    shares.forget(object)
     eject_all(object)
   end
 

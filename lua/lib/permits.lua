@@ -34,7 +34,7 @@ end
 
 local function fits(object, holder, permits)
   return object.epoch and not object.done and object.permits - in_use(object) >= permits
-    and shares.allow(object, holder, permits)
+    and (not object.cap or shares.allow(object, holder, permits))
 end
 
 -- True if so many permits can never be granted. A paused object may get any number.
@@ -80,15 +80,14 @@ local function drop_lease(object, holder)
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true
-  shares.add(object, holder, -1)
-  if object.extra > 0 then
-    local permits = call('HGET', object.weights, holder)
-    if permits then
-      call('HDEL', object.weights, holder)
-      object.extra = object.extra - (tonumber(permits) - 1)
-      set(object, 'extra', text(object.extra))
-      shares.add(object, holder, 1 - tonumber(permits))
-    end
+  local permits = object.extra > 0 and call('HGET', object.weights, holder)
+  if permits then
+    call('HDEL', object.weights, holder)
+    object.extra = object.extra - (tonumber(permits) - 1)
+    set(object, 'extra', text(object.extra))
+  end
+  if object.cap then
+    shares.add(object, holder, -tonumber(permits or 1))
   end
   return true
 end
@@ -144,6 +143,8 @@ local function look(object)
   object.waiters = call('HLEN', object.waiting)
   if object.waiters == 0 then
     check_types(object, TYPES)
+  elseif object.cap then
+    shares.load_queued(object)
   end
   object.expiry_before = next_expiry(object)
   object.head_before = head_of(object)
@@ -198,7 +199,9 @@ local function conclude(object)
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
   end
-  shares.save(object)
+  if object.cap and object.epoch then
+    shares.save(object)
+  end
   save(object)
 end
 
@@ -206,10 +209,11 @@ end
 local function terms_of(object)
   if not object.terms then
     local m = call('HMGET', object.meta, 'policy', 'bypass', 'watched', 'waited', 'longest', 'offered',
-      'guarded')
+      'guarded', 'several')
     object.terms = {
       policy = m[1], bypass = tonumber(m[2]) or 0, watched = tonumber(m[3]) or 0, waited = tonumber(m[4]) or 0,
       longest = tonumber(m[5]) or 0, offered = tonumber(m[6]) or 0, guarded = tonumber(m[7]) or 0,
+      several = m[8],
     }
   end
   return object.terms
@@ -218,7 +222,7 @@ end
 -- Opens an object by reading its hash. For a calm object, nothing else needs to be read.
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -226,14 +230,14 @@ local function open(id, meta)
     extra = tonumber(m[5]) or 0, grants = tonumber(m[6]) or 0, expiries = tonumber(m[7]) or 0,
     calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
     kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
-    wanted = tonumber(m[14] or '') or 0, cap = tonumber(m[15] or ''), count = false, ends = false, offers = 0,
+    wanted = tonumber(m[14] or '') or 0, cap = m[15] and tonumber(m[15]), count = false, ends = false, offers = 0,
     skipped = 0,
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
   if object.cap then
-    shares.load(object)
+    shares.load(object, m[16], m[4])
   end
   if object.calm <= NOW then
     look(object)

@@ -58,24 +58,46 @@ local function enter_queue(object, request, permits)
   if object.epoch and guest_of(holder) then
     set(object, 'shared', '1')
   end
+  if object.epoch and object.cap and #request.items > 1 then
+    terms_of(object).several = '1'
+    set(object, 'several', '1')
+  end
   record(object, 'queued', request.holder, '', text(permits), 'seq=' .. text(request.seq) .. ' priority=' ..
     text(request.priority))
 end
 
--- True if no waiter of the object goes before the request.
-local function has_turn(object, request)
+-- True if a larger request of the same namespace goes first, and waits for the cap. Also returns the first contender.
+local function is_held_back(object, request)
   if object.waiters > 0 then
     promote(object)
   end
   local passed = {}
   local first = next_contender(object, 0, passed)
-  if passed[namespace_of(request.holder)] and not (first and first.id == request.id) then
-    return false -- a larger request of its namespace waits for the cap
+  local own = object.cap and passed[namespace_of(request.holder)]
+  return own and own.blocker and tonumber(order_of(own.blocker)) < tonumber(order_of(request)), first
+end
+
+-- True if no waiter of the object goes before the request.
+local function has_turn(object, request)
+  local is_behind, first = is_held_back(object, request)
+  if is_behind then
+    return false
   elseif not first or entry_of(object, first) == entry_of(object, request) then
     return STEPS >= 0
   end
   return tonumber(order_of(request)) < tonumber(order_of(first))
     or terms_of(object).policy == 'Backfill' and first.aged > NOW
+end
+
+-- True if the cap of any object that a request names keeps it waiting.
+local function is_capped(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    if object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
+      return true
+    end
+  end
+  return false
 end
 
 -- Returns the items for which a request must queue, the one that it cannot have last; none if it can be granted. `at`
@@ -86,8 +108,7 @@ local function places_for(request, at)
     places[i] = item
     local object = item.object
     if not fits(object, request.holder, item.permits) or (object ~= at and not has_turn(object, request)) then
-      local keeps_turns = (request.moves or 0) >= #request.items and shares.allow(object, request.holder, item.permits)
-      return keeps_turns and places or {item}
+      return (request.moves or 0) >= #request.items and not is_capped(request) and places or {item}
     end
   end
   return {}

@@ -1,9 +1,9 @@
 -- Requests that wait for permits, and their order. Members of a queue are holders. Their requests are hashes with a
 -- TTL, so a waiter without a heartbeat is forgotten by itself.
 
---@import guests: is_uninvited
+--@import guests: copy_pod, is_uninvited
 --@import journal: record, wake
---@import names: is_parked, lease_key, request_key, wake_key
+--@import names: guest_of, is_parked, lease_key, request_key, wake_key
 --@import permits: entry_of, object_named
 --@export confirm, forget_waiter, gone_from, invite_back, leave_queue, order_of, promote, read_request, request_of
 
@@ -61,6 +61,9 @@ local function confirm(object, holder, request)
   call('HDEL', lease_key(object, holder), 'claim')
   forget_waiter(object, holder)
   if request then
+    if guest_of(holder) then
+      copy_pod(request_key(request), lease_key(object, holder))
+    end
     call('UNLINK', request_key(request), wake_key(request))
   end
 end

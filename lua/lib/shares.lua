@@ -1,38 +1,55 @@
 -- The permits that each namespace uses of an object with a `cap`, its maxPerNamespace. The object's hash has the sums
--- in `shares`, behind a stamp. Functions of earlier releases change leases and not the sums. The stamp shows that, and
--- the leases are counted again.
+-- in `shares`, and the namespaces that may have waiters in `queued`, each behind a stamp. Functions of earlier releases
+-- change leases and queue, but not these fields. The stamp shows that, and leases or queue are read again. During a
+-- call, an object with a cap has the sums in `shares`.
 
 --@import journal: set
 --@import names: namespace_of
 --@export shares
 
 local LONGEST_FIELD = 50000 -- characters
+local CHARACTERS_PER_STEP = 500
 local NAMES_PER_STEP = 4
 
 local shares = {}
 
-local function stamp_of(object)
-  object.count = object.count or call('ZCARD', object.leases)
-  return text(object.grants) .. '/' .. text(object.count) .. '/' .. text(object.extra)
+-- Takes over the stored sums, unless a grant or a resize has followed them. `token` is the object's last, as text. The
+-- sums stay text, ' team-a=2 team-b=1', because most calls need only one of them.
+function shares.load(object, stored, token)
+  local stamp, extra, total, sums
+  if stored and #stored <= LONGEST_FIELD then
+    stamp, extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
+  end
+  object.shares = {
+    stored = stored or '', token = token or '', sums = stamp == token and tonumber(extra) == object.extra and sums,
+    total = total and tonumber(total), uncounted = false,
+  }
 end
 
--- Takes over the stored sums, unless they are outdated, and the namespaces that may have waiters.
-function shares.load(object)
-  local m = call('HMGET', object.meta, 'shares', 'queued')
-  local stored = m[1] and #m[1] <= LONGEST_FIELD and m[1] or ''
-  STEPS = STEPS - math.floor(#stored / 100)
-  object.queued = m[2] and #m[2] <= LONGEST_FIELD and m[2]
-  if string.match(stored, '^%S+') == stamp_of(object) then
-    object.shares = {}
-    for namespace, permits in string.gmatch(stored, ' ([^ =]+)=(%d+)') do
-      object.shares[namespace] = tonumber(permits)
-    end
+-- Returns the sum of a namespace, and where its word begins and the next one.
+local function find(sums, namespace)
+  if #sums >= CHARACTERS_PER_STEP then
+    STEPS = STEPS - math.floor(#sums / CHARACTERS_PER_STEP)
   end
+  local first, last = string.find(sums, ' ' .. namespace .. '=', 1, true)
+  if not first then
+    return 0, 1, 1
+  end
+  local digits = string.match(sums, '^%d*', last + 1)
+  return tonumber(digits) or 0, first, last + 1 + #digits
+end
+
+-- Takes over the namespaces that may have waiters, unless the number of waiters has changed.
+function shares.load_queued(object)
+  local stored = call('HGET', object.meta, 'queued') or ''
+  local waiters, words = string.match(#stored <= LONGEST_FIELD and stored or '', '^(%d+)(.*)')
+  object.shares.stored_queued, object.queued = stored, waiters and tonumber(waiters) == object.waiters and words
+  STEPS = STEPS - math.floor(#(words or '') / CHARACTERS_PER_STEP)
 end
 
 -- Counts the members of a sorted set by namespace, with the permits that `weights` has for them. Also returns the sum.
-function shares.count(zset, weights)
-  local holders = members(zset, 0, math.min(LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
+function shares.count(zset, weights, limit)
+  local holders = members(zset, 0, math.min(limit or LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
   local sums, total = {}, 0
   STEPS = STEPS - math.floor(#holders / NAMES_PER_STEP)
   for _, holder in ipairs(holders) do
@@ -42,49 +59,90 @@ function shares.count(zset, weights)
   return sums, total
 end
 
+-- Counts the leases again.
+function shares.recount(object)
+  local state, words = object.shares, {''}
+  local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
+  for namespace, permits in pairs(sums) do
+    words[#words + 1] = namespace .. '=' .. text(permits)
+  end
+  state.sums, state.total = table.concat(words, ' '), total
+  state.uncounted = math.max(0, call('ZCARD', object.leases) + object.extra - total)
+end
+
+-- Returns the sums, checked once in a call. Those that have missed a release are too large.
+local function sums_of(object)
+  local state = object.shares
+  if not state.uncounted then
+    object.count, state.uncounted = object.count or call('ZCARD', object.leases), 0
+    if not state.sums or state.total ~= object.count + object.extra then
+      shares.recount(object)
+    end
+  end
+  return state.sums
+end
+
 -- Returns the permits that a namespace uses. Leases beyond what one call can count are charged to every namespace.
 function shares.of(object, namespace)
-  if not object.shares then
-    local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
-    object.shares, object.uncounted = sums, call('ZCARD', object.leases) + object.extra - total
-  end
-  return (object.shares[namespace] or 0) + (object.uncounted or 0)
+  return find(sums_of(object), namespace) + object.shares.uncounted
 end
 
--- True unless so many more permits would take a holder's namespace beyond the cap.
+-- Returns the permits of each namespace.
+function shares.all(object)
+  local used = {}
+  for namespace, permits in string.gmatch(sums_of(object), ' ([^ =]+)=(%d+)') do
+    used[namespace] = tonumber(permits)
+  end
+  return used
+end
+
+-- True unless so many more permits would take a holder's namespace beyond the cap. While a few leases stay within it
+-- together, no sums are needed.
 function shares.allow(object, holder, permits)
-  return not object.cap or shares.of(object, namespace_of(holder)) + permits <= object.cap
+  local count = object.count or PAGE
+  return not object.cap or count < PAGE and count + object.extra + permits <= object.cap
+    or shares.of(object, namespace_of(holder)) + permits <= object.cap
 end
 
+-- Changes the sum of a holder's namespace, in an object with a cap.
 function shares.add(object, holder, permits)
-  if object.shares then
+  local state = object.shares
+  if state.sums then
     local namespace = namespace_of(holder)
-    local sum = (object.shares[namespace] or 0) + permits
-    object.shares[namespace] = sum > 0 and sum or nil
+    local before, first, next_word = find(state.sums, namespace)
+    local sum = math.max(0, before + permits)
+    local word = sum > 0 and string.format(' %s=%d', namespace, sum) or ''
+    state.sums = string.sub(state.sums, 1, first - 1) .. word .. string.sub(state.sums, next_word)
+    state.total = state.total + sum - before
   end
 end
 
+-- Stores sums and namespaces. What is not known is stored as empty, because an outdated stamp could match again.
 function shares.save(object)
-  if object.shares and object.epoch and object.changed and (object.uncounted or 0) == 0 then
-    local words = {stamp_of(object)}
-    for namespace, permits in pairs(object.shares) do
-      words[#words + 1] = namespace .. '=' .. text(permits)
-    end
-    set(object, 'shares', table.concat(words, ' '))
+  local state, field = object.shares, ''
+  if state.sums and state.total > 0 and (state.uncounted or 0) == 0 then
+    field = string.format('%s/%d/%d%s', object.fields.token or state.token, object.extra, state.total, state.sums)
+  end
+  if field ~= state.stored then
+    set(object, 'shares', field)
+  end
+  if object.waiters > 0 or state.stored_queued then
+    field = object.queued and text(object.waiters) .. object.queued or ''
+    object.fields.queued = field ~= state.stored_queued and field or nil
   end
 end
 
--- Notes that a holder's namespace may have waiters. Without the field `queued`, any may.
+-- Notes that a holder's namespace may have waiters. Without `queued`, any may.
 function shares.note_waiter(object, holder)
-  local word = object.queued and namespace_of(holder) .. ' '
-  if word and not string.find(' ' .. object.queued, ' ' .. word, 1, true) then
+  local word = object.queued and ' ' .. namespace_of(holder)
+  if word and not string.find(object.queued .. ' ', word .. ' ', 1, true) then
     object.queued = object.queued .. word
-    set(object, 'queued', object.queued)
   end
 end
 
--- Drops the sums and the list of namespaces, for a new spec or epoch.
+-- Drops sums and namespaces, for a new epoch or a cap that is added or removed.
 function shares.forget(object)
   call('HDEL', object.meta, 'shares', 'queued')
-  object.shares, object.uncounted, object.queued, object.fields.shares, object.fields.queued = nil, nil, nil, nil, nil
+  shares.load(object, false, text(object.token))
+  object.queued = nil
 end

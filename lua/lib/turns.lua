@@ -8,7 +8,8 @@
 --@import names: is_parked, request_key, wake_key
 --@import permits: entry_of, in_use, object_named, terms_of
 --@import places: mark_waiter, settle
---@import requests: leave_queue, promote
+--@import requests: leave_queue, promote, read_request
+--@import shares: shares
 --@export serve
 
 local function count_wait(object, request)
@@ -55,6 +56,20 @@ local function admit(request)
   end
 end
 
+-- Opens the other objects of the waiters from a rank on. A grant may have brought their namespace to its cap, and then
+-- they must give up the turns that they keep there.
+local function open_others(object, rank)
+  for _, holder in ipairs(members(object.queue, rank, PAGE)) do
+    local id = may_go_on() and call('HGET', object.waiting, holder)
+    local request = id and read_request(id)
+    for _, item in ipairs(request and (request.moves or 0) >= #request.items and request.items or {}) do
+      if may_go_on() then
+        object_named(item.id)
+      end
+    end
+  end
+end
+
 -- Grants to the waiters of one object whose turn it is, and sends on those that wait for another object. Returns true
 -- if it has done either.
 local function serve_queue(object)
@@ -67,7 +82,13 @@ local function serve_queue(object)
     local can_go, has_moved = settle(request, object)
     if can_go then
       admit(request)
-      rank, passed, bypassed, progress = 0, {}, 0, true
+      if object.cap and terms_of(object).several and not shares.allow(object, request.holder, 1) then
+        open_others(object, at)
+      end
+      rank, progress = at, true -- those that wait for a cap still do
+      if bypassed > 0 or #request.items > 1 then
+        rank, passed, bypassed = 0, {}, 0
+      end
     elseif has_moved then
       rank, progress = at, true
     elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then

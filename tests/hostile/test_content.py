@@ -33,6 +33,32 @@ def test_a_verb_raises_no_other_error_for_any_overwritten_field(any_server, kind
         client.unlink(*client.keys("konductor:{content}:*"))
 
 
+@pytest.mark.parametrize("field", ["cap", "shares", "queued", "shared", "several", "extra"])
+@pytest.mark.parametrize("text", ["", "junk", "1e999", "nan", "-1.5", "1 a=1 =2 b=", "a=1 " * 100_000], ids=len)
+def test_verbs_under_a_cap_raise_no_other_error_for_an_overwritten_field(any_server, field, text):
+    with Konductor(any_server.url, namespace="team") as k, any_server.client() as client:
+        semaphore = k.semaphore("s")
+        semaphore.define(9, max_per_namespace=2)
+        for verb in (
+            lambda: semaphore.acquire(2, holder="@a/first", timeout=0),
+            lambda: semaphore.acquire(holder="@a/second", timeout=0),
+            lambda: semaphore.acquire(holder="@a/second", timeout="10ms"),
+            semaphore.status,
+            lambda: semaphore.release("@a/first"),
+        ):
+            client.hset("konductor:{team}:semaphore:s", field, text)
+            with suppress(KonductorError):
+                verb()
+
+
+@pytest.mark.parametrize("command", [("RPUSH", "b"), ("SET", "b " * 500_000)], ids=["list", "long"])
+def test_foreign_content_in_place_of_the_guests_counts_as_no_note(any_server, command):
+    with Konductor(any_server.url, namespace="team") as k, any_server.client() as client:
+        k.mutex("m").define()
+        client.execute_command(command[0], "konductor:{team}:guests", command[1])
+        assert k.mutex("m").lock(holder="@a/pod", timeout=0).release() == "released"
+
+
 @pytest.mark.parametrize("client_class", [Konductor, AsyncKonductor])
 def test_an_unreadable_reply_says_what_to_do(fresh_server, client_class):
     server = fresh_server()

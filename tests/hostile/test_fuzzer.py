@@ -26,9 +26,12 @@ if TYPE_CHECKING:
 
 __all__ = ["guarded"]
 
-KEYS = ("index", "dirty", "awaited", "seq", "marker", "mirrors")
+KEYS = ("index", "dirty", "awaited", "seq", "marker", "mirrors", "guests", "hosts")
 OBJECTS = (b"semaphore/s", b"barrier/b", b"gate/g", b"waitgroup/w", b"once/o", b"etl/barrier/b", b"../x", b"barrier/")
-FIELDS = (b"epoch", b"permits", b"phase", b"cycle", b"conditions", b"labels", b"owner", b"deadline", b"created")
+FIELDS = (
+    *(b"epoch", b"permits", b"phase", b"cycle", b"conditions", b"labels", b"owner", b"deadline", b"created"),
+    *(b"cap", b"shares", b"queued", b"shared", b"several"),
+)
 VALUES = (
     *(b"", b"junk", b"inf", b"nan", b"-1", b"9" * 400, b"a b c", b"\n", b"{}", b"[" * 2_000, b"cr/1", b"\x00\xff"),
     *(b"x" * 500_000, b'{"a": ' * 5_000, b"barrier/b", b"1e308", b"9007199254740993"),
@@ -94,6 +97,7 @@ async def _use(evil: AsyncKonductor) -> None:
     """Use some kinds in the namespace `evil`. Errors are expected, but only those of Konductor."""
     for call in (
         lambda: evil.semaphore("s").acquire(timeout=0, ttl="1s"),
+        lambda: evil.semaphore("s").acquire(timeout=0, ttl="1s", holder="@guest/a"),
         lambda: evil.barrier("b").arrive("x"),
         lambda: evil.waitgroup("w").add("x"),
         lambda: evil.once("o").begin(timeout=0),

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Any, cast
 
 from konductor_core.values.durations import DIRTY_TTL, MEMORY_TTL, WAITER_TTL
+from konductor_core.values.guests import split_guest
 
 if TYPE_CHECKING:
     import redis
 
     from tests.scripts.bench import Bench
 
-__all__ = ["assert_leases_agree", "assert_only_passing_keys", "keys_without_ttl"]
+__all__ = ["assert_leases_agree", "assert_only_passing_keys", "assert_shares_agree", "keys_without_ttl"]
 
 LONGEST_MS = max(MEMORY_TTL, 2 * WAITER_TTL)
 
@@ -46,3 +48,14 @@ def assert_leases_agree(bench: Bench, name: str = "x") -> dict[str, dict[str, An
     extra = sum(int(weight) - 1 for weight in weights.values())
     assert int(cast("Any", client.hget(keys.meta, "extra")) or 0) == extra, "the sum of the weights is another"
     return twins
+
+
+def assert_shares_agree(bench: Bench, name: str = "x") -> Counter[str]:
+    """Assert that the stored sums, if there are any, are those of the leases; return the permits of each namespace."""
+    client, keys = cast("Any", bench.client), bench.keys(name)
+    weights, used = client.hgetall(keys.meta + ":weights"), Counter[str]()
+    for holder in client.zrange(keys.meta + ":leases", 0, -1):
+        used[split_guest(holder)[0] or keys.namespace] += int(weights.get(holder, 1))
+    if stored := client.hget(keys.meta, "shares"):
+        assert sorted(stored.split()[1:]) == sorted(f"{namespace}={permits}" for namespace, permits in used.items())
+    return used

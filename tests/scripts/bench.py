@@ -56,7 +56,10 @@ ODD_NAMES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """A reply of `permit_acquire`: `tokens` and `left_ms`, the time to each lease's end, only with a grant."""
+    """A reply of `permit_acquire`: `tokens` and `left_ms`, the time to each lease's end, only with a grant.
+
+    Any other reply of an object with a cap has that, and the `share` that the holder's namespace uses.
+    """
 
     code: str
     next_change_ms: int
@@ -67,6 +70,9 @@ class Reply:
     permits: int
     tokens: tuple[int, ...]
     left_ms: tuple[int, ...]
+    retry_after_ms: int = -1
+    share: int = 0
+    cap: int = 0
 
     @property
     def granted(self) -> bool:
@@ -91,9 +97,10 @@ class Request:
     def _send(self, mode: str) -> Reply:
         self.bench.killed.discard(self.id)
         reply = self.bench.run(self.spec.call(mode))
-        code, next_change_ms, name, position, waiting, in_use, permits, *grants = reply
+        code, next_change_ms, name, position, waiting, in_use, permits, *rest = reply
+        grants, more = (rest, []) if code == Code.GRANTED else ([], rest[1:])
         tokens, left_ms = tuple(map(int, grants[::2])), tuple(grants[1::2])
-        return Reply(code, next_change_ms, name, position, waiting, in_use, permits, tokens, left_ms)
+        return Reply(code, next_change_ms, name, position, waiting, in_use, permits, tokens, left_ms, *more)
 
     def wait(self) -> Reply:
         """Ask, heartbeat, or confirm."""

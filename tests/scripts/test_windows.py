@@ -38,6 +38,21 @@ def test_as_many_start_in_any_window_as_there_are_permits(bench: Bench) -> None:
     api.acquire(timeout=0, holder="another")
 
 
+@pytest.mark.parametrize("key", [None, "k"])
+def test_a_reset_empties_the_window_and_keeps_it(bench: Bench, key: str | None) -> None:
+    bench.semaphore(1, window="1m", keyed=bool(key))
+    api = bench.k.semaphore("x", key=key)
+    api.acquire(timeout=0, holder="pod")
+    api.reset()
+    assert api.status().spec.window_ms == MINUTE
+    assert api.acquire(timeout=0, holder="pod").release() == Released.COUNTED
+
+
+def test_a_successor_without_a_window_has_none(bench: Bench) -> None:
+    bench.semaphore(1, window="1m", owner="cr/1")
+    assert bench.semaphore(1, owner="cr/2").status().spec.window_ms is None
+
+
 def test_a_start_is_not_released_renewed_or_reclaimed(bench: Bench) -> None:
     api = bench.k.semaphore("x")
     api.define(1, window="1m")
