@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_4e45d3bcc3"
+NAME: Final = "konductor_09d9be8469"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -50,8 +50,8 @@ OPERATIONS: Final = (
     "waitgroup_wait",
 )
 SOURCE: Final = """\
-#!lua name=konductor_4e45d3bcc3
-local LIBRARY = 'konductor_4e45d3bcc3'
+#!lua name=konductor_09d9be8469
+local LIBRARY = 'konductor_09d9be8469'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -72,6 +72,7 @@ local STEPS -- how many more steps the call may take in loops over data of any l
 local TEXT -- how many more characters the call may read of lists
 local CALLER, CALLER_TOKENS -- the request that the call is for, if it waits, and the tokens it got
 local CALLER_AT -- the object for which that request stays in the queue
+local WOKEN -- the requests that the call has sent a message, once there is one
 local INVITED -- the guests of the namespace, once the call has read them
 local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for last, and the answer
 local PAGE = 25
@@ -93,7 +94,7 @@ local function begin_call(keys, args)
   STEPS = 10000
   TEXT = LONGEST_TEXT
   CALLER, CALLER_TOKENS, CALLER_AT = false, false, false
-  INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil
+  WOKEN, INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil, nil
 end
 local function may_go_on()
   STEPS = STEPS - 1
@@ -362,6 +363,8 @@ local function wake(id, message)
     try('PUBLISH', PREFIX .. 'nudge', id)
     return
   end
+  WOKEN = WOKEN or {}
+  WOKEN[id] = true
   call('RPUSH', wake_key(id), message)
   call('PEXPIRE', wake_key(id), WAITER_TTL)
 end
@@ -1362,7 +1365,7 @@ local function confirm(object, holder, request)
 end
 local function gone_from(id, told)
   local left = call('PTTL', wake_key(id))
-  if id == CALLER or left < 0 or left >= WAITER_TTL then -- the last case is a message of this very call
+  if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
     return nil
   elseif call('HGET', request_key(id), 'slow') then
     return math.huge

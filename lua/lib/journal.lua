@@ -114,6 +114,8 @@ local function wake(id, message)
     try('PUBLISH', PREFIX .. 'nudge', id)
     return
   end
+  WOKEN = WOKEN or {}
+  WOKEN[id] = true
   call('RPUSH', wake_key(id), message)
   call('PEXPIRE', wake_key(id), WAITER_TTL)
 end

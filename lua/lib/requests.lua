@@ -74,7 +74,7 @@ end
 -- or none, and is not judged by its messages again. `told` is when it got the message before.
 local function gone_from(id, told)
   local left = call('PTTL', wake_key(id))
-  if id == CALLER or left < 0 or left >= WAITER_TTL then -- the last case is a message of this very call
+  if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
     return nil
   elseif call('HGET', request_key(id), 'slow') then
     return math.huge
