@@ -95,10 +95,12 @@ class Caller(NamedTuple):
             return Participant("", shown, own.attempt, own.pool or f"#{own.id}")
         return Participant(arrival, shown)
 
-    def waiter(self, holder: str | None = None, name: str | None = None) -> str:
-        """Return the name under which `explain` and `status` show a waiter."""
+    def waiter(self, namespace: str, holder: str | None = None, name: str | None = None) -> str:
+        """Return the name under which `explain` and `status` show a waiter of an object in a namespace."""
         shown = name or (process.arrival_name(os.environ, holder) if holder else "") or holder
-        return flows.latches.waiter_name(shown or self.holder or self.base, self.owner.place)
+        return flows.latches.waiter_name(
+            holder_in(namespace, self.home, shown or self.holder or self.base), self.owner.place
+        )
 
     def signature(self) -> str:
         """Return who acts on the leases of others, for the history: `by` a holder or pod, or a user on a host."""

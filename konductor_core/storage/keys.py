@@ -45,8 +45,10 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
                                                   watched: when the waiters behind the head
                                                   ask next by themselves; offered: since when waiters may not have
                                                   taken a grant; guarded: when a waiter looks for that; cap:
-                                                  maxPerNamespace; shares: a stamp, then `<namespace>=<permits>`;
-                                                  queued: the namespaces that may wait; shared: it has had guests
+                                                  maxPerNamespace; shares: `<token>/<extra>/<total>`, then each
+                                                  `<namespace>=<permits>`; queued: the number of waiters, and the
+                                                  namespaces that they may be of; several: a request for several
+                                                  objects has queued under a cap; shared: it has had guests
                                                   of a once also: done executor sealed result failures
                                                   failed failer reason
     o:leases                              zset    holder -> expiry; +inf for a lease without an end

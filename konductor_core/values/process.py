@@ -6,7 +6,7 @@ import os
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.values.guests import USER_PREFIX
+from konductor_core.values.guests import USER_PREFIX, listed
 from konductor_core.values.names import check_holder, check_namespace
 
 if TYPE_CHECKING:
@@ -91,8 +91,8 @@ def pod_namespace(env: Mapping[str, str], redis_user: str | None = None) -> str:
     choose names for namespaces that need not exist in the cluster.
     """
     for variable in ("KONDUCTOR_POD_NAMESPACE", "POD_NAMESPACE"):
-        if value := env.get(variable):
-            return check_namespace(value, variable)
+        if listed(value := env.get(variable, "")) == {value}:
+            return value
     found = read(SERVICE_ACCOUNT_NAMESPACE).strip() if redis_user else ""
     return found if redis_user == USER_PREFIX + found else ""
 

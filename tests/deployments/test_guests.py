@@ -94,6 +94,27 @@ def test_default_holders_are_guests_only_in_the_shared_namespace(teams: Teams) -
     assert pod.semaphore("x").release() == "released"
 
 
+def test_a_guest_that_waits_at_a_barrier_is_shown_with_its_namespace(teams: Teams) -> None:
+    barrier = teams.host.barrier("b")
+    barrier.define(1)
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(teams.pod("team-a").barrier("b").wait, timeout="30s", holder="load")
+        until(lambda: barrier.status().waiters, "it waits")
+        shown = [each.holder for each in barrier.status().waiters]
+        barrier.arrive("x")
+        waiting.result()
+    assert shown == ["@team-a/load"]
+
+
+@pytest.mark.parametrize("value", ["$(POD_NAMESPACE)", "Team A", "team-a,team-b"])
+def test_a_variable_that_names_no_namespace_makes_no_guest(
+    teams: Teams, monkeypatch: pytest.MonkeyPatch, value: str
+) -> None:
+    monkeypatch.setenv("POD_NAMESPACE", value)
+    with Konductor(teams.url("team-a"), namespace=HOST) as k:
+        assert k.semaphore("x").acquire(holder="load").holder == "load"
+
+
 def test_a_team_at_its_cap_waits_and_is_woken_while_another_passes(teams: Teams) -> None:
     first, second = (teams.pod(each).semaphore("x") for each in GUESTS)
     lease = first.acquire(2)

@@ -124,7 +124,7 @@ class AsyncBarrier(AsyncHandle):
             timeout_ms=timeout_ms(timeout),
             cycle=None if cycle is None else check_count(cycle, "cycle", 1),
             must_exist=must_exist,
-            who=self._caller.waiter(holder, name),
+            who=self._caller.waiter(self._keys.namespace, holder, name),
         )
         return await self._run(flow, on_progress)
 
@@ -150,7 +150,7 @@ class AsyncBarrier(AsyncHandle):
             exist_ms=_exist_ms(exist_timeout, patience),
             leaves=self._caller.is_anonymous(holder),
             replicas=self._driver.replicas,
-            who=self._caller.waiter(holder),
+            who=self._caller.waiter(self._keys.namespace, holder),
         )
         return await self._run(flow, on_progress)
 
@@ -266,7 +266,7 @@ class AsyncWaitGroup(AsyncHandle):
             timeout_ms=timeout_ms(timeout),
             allow_idle=allow_idle,
             must_exist=must_exist,
-            who=self._caller.waiter(),
+            who=self._caller.waiter(self._keys.namespace),
         )
         return await self._run(flow, on_progress)
 
@@ -342,7 +342,7 @@ class AsyncGate(AsyncHandle):
 
         Raises `WaitTimeout`, `GateFailed`, `NotFound`.
         """
-        who, limit = self._caller.waiter(), timeout_ms(timeout)
+        who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
         flow = partial(flows.gates.wait, timeout_ms=limit, must_exist=must_exist, who=who)
         return await self._run(flow, on_progress)
 

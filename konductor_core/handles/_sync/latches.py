@@ -125,7 +125,7 @@ class Barrier(Handle):
             timeout_ms=timeout_ms(timeout),
             cycle=None if cycle is None else check_count(cycle, "cycle", 1),
             must_exist=must_exist,
-            who=self._caller.waiter(holder, name),
+            who=self._caller.waiter(self._keys.namespace, holder, name),
         )
         return self._run(flow, on_progress)
 
@@ -151,7 +151,7 @@ class Barrier(Handle):
             exist_ms=_exist_ms(exist_timeout, patience),
             leaves=self._caller.is_anonymous(holder),
             replicas=self._driver.replicas,
-            who=self._caller.waiter(holder),
+            who=self._caller.waiter(self._keys.namespace, holder),
         )
         return self._run(flow, on_progress)
 
@@ -267,7 +267,7 @@ class WaitGroup(Handle):
             timeout_ms=timeout_ms(timeout),
             allow_idle=allow_idle,
             must_exist=must_exist,
-            who=self._caller.waiter(),
+            who=self._caller.waiter(self._keys.namespace),
         )
         return self._run(flow, on_progress)
 
@@ -343,7 +343,7 @@ class Gate(Handle):
 
         Raises `WaitTimeout`, `GateFailed`, `NotFound`.
         """
-        who, limit = self._caller.waiter(), timeout_ms(timeout)
+        who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
         flow = partial(flows.gates.wait, timeout_ms=limit, must_exist=must_exist, who=who)
         return self._run(flow, on_progress)
 

@@ -135,7 +135,7 @@ class Once(LockHandle):
 
         Raises `WaitTimeout`, `NotFound`.
         """
-        who, limit = self._caller.waiter(), timeout_ms(timeout)
+        who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
         flow = partial(flows.onces.wait, timeout_ms=limit, must_exist=must_exist, who=who)
         return self._run(flow, on_progress)
 
