@@ -72,3 +72,14 @@ def test_a_pod_that_is_admitted_before_the_controller_knows_of_its_invitation_wa
     pod.k.driver.run(guests.note_guests("warehouse", ["team-b", "etl"]))
     assert acquiring.end().code == 0
     assert len(holders(shared)) == 1
+
+
+def test_the_api_tells_a_guest_that_is_no_longer_invited_not_to_try_again(pod, shared):
+    pod.keep(*SHARED, "--api", "--no-loopback")
+    pod.k.driver.run(guests.note_guests("warehouse", ["team-b"]))
+    api = Api(pod.volume)
+    try:
+        refused = api.post("/v1/semaphores/load/acquire", holder="task")
+    finally:
+        api.close()
+    assert (refused.status, refused.code) == (403, "not-shared")
