@@ -339,7 +339,8 @@ components:
       in: path
       required: true
       description: |
-        The object's name, in the pod's namespace. A key of a keyed object follows after %2F: table%2Fcustomers.
+        The object's name, in the pod's namespace or its acquire-namespace.
+        A key of a keyed object follows after %2F: table%2Fcustomers.
         The server also takes table/customers.
       schema: {type: string, pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*(%2F.+)?$', maxLength: 1100}
     permitKind:
@@ -376,7 +377,7 @@ components:
   responses:
     error:
       description: |
-        400 bad input, 403 denied, 404 no such object or path, 405 wrong method, 409 would block, not held, below zero,
+        400 bad input, 403 denied or not shared, 404 no such object or path, 405 wrong method, 409 would block, not held, below zero,
         done already or already waiting, 410 failed or lost, 411 body in chunks, 413 or 431 too large, 422 impossible, 429 too many leases,
         503 Redis unavailable or too many clients, 504 timed out.
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}

@@ -7,6 +7,7 @@ from typing import Final
 
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.pods.annotations import ENABLED_LABEL, Annotation
+from konductor_core.values.guests import SHARED_WITH
 
 HEAD: Final = """<!-- Made by `make generate` from konductor_core/pods/annotations.py. Do not edit. -->
 
@@ -18,8 +19,9 @@ shows their effect.
 
 - Quote values such as `"true"` and `"2"`; `"True"` works too.
 - A list has up to 32 entries, separated by commas or line breaks.
-- Names refer to objects in the pod's namespace. A [key](keys.md) follows its name:
-  `table/customers`. Keys and runs can contain variables such as `$(label:customer)`.
+- Names refer to objects in the pod's namespace, except with `acquire-namespace`. A [key](keys.md)
+  follows its name: `table/customers`. Keys and runs can contain variables such as
+  `$(label:customer)`.
 - [Durations](library.md#durations) look like `30s`, `1h30m` or `1d`.
 - The webhook refuses a pod or workload if an annotation is unknown, is malformed, has no effect, or
   stands above the pod template or among the labels. It warns of misspellings such as
@@ -31,6 +33,10 @@ ENABLED: Final = (
 GATES: Final = (
     f'The annotation `{GATES_FROM}: "team-a, team-b"` names the other namespaces whose [gates](gate.md) may read '
     "this namespace's objects and show their state. The default is none, and `*` allows all."
+)
+SHARED: Final = (
+    f'The annotation `{SHARED_WITH}: "team-a, team-b"` names the other namespaces whose pods may '
+    "[use](semaphore.md#sharing-between-namespaces) this namespace's objects. There is no wildcard."
 )
 SEVERAL: Final = ", several with commas"
 """Marks the form of a list. The head of the page describes lists once."""
@@ -44,7 +50,7 @@ def annotation_reference() -> str:
         if each is not Annotation.STATUS:
             facts.append(f'Example: `{each}: "{each.example}"`')
         blocks += [f"## {each.word}", _wrapped(each.meaning), "\n".join(_wrapped(fact) for fact in facts)]
-    blocks += ["## On a namespace", _wrapped(ENABLED), _wrapped(GATES)]
+    blocks += ["## On a namespace", _wrapped(ENABLED), _wrapped(GATES), _wrapped(SHARED)]
     return "\n\n".join(blocks) + "\n"
 
 

@@ -94,7 +94,7 @@ def _is_of(row: list[str], kind: str) -> bool:
 OF_KEYED = ("keyed", "keyttl", "newest", "reach", "resumes", "kept", "wanted")
 """Further fields in the hashes of keyed objects and of keys."""
 
-CONTROLLERS = ("functions", "users", "marker", "mirrors", "namespaces", "obstacles", "written")
+CONTROLLERS = ("functions", "users", "guests", "hosts", "marker", "mirrors", "namespaces", "obstacles", "written")
 """Keys that only the controller writes."""
 
 

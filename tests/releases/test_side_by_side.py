@@ -97,7 +97,7 @@ async def test_the_controller_can_be_rolled_back_and_upgraded_again_while_locks_
         assert len(admin.function_list(library="konductor_*")) > 1 + (release != FIRST), "the reserve, and each version"
 
 
-async def test_the_controller_of_the_release_leaves_the_lease_of_a_living_guest(past, any_server, tmp_path, monkeypatch):
+async def test_the_controller_of_the_release_leaves_a_living_guest_alone(past, any_server, tmp_path, monkeypatch):
     async with Stage(any_server.url) as stage:
         await warehouse(stage)
         monkeypatch.setenv("PYTHONPATH", past)
