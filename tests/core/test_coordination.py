@@ -173,6 +173,7 @@ NEEDED = {
     "wait-timeout": WAIT,
     "wait-mode": WAIT,
     "arrive-on": {str(Annotation.ARRIVE_BARRIER): "x"},
+    "acquire-namespace": SEMAPHORE,
     **dict.fromkeys(
         ("permits", "ttl", "acquire-timeout", "schedule-timeout", "start-timeout", "priority", "on-lost", "holder"),
         SEMAPHORE,
