@@ -185,7 +185,9 @@ def test_a_pod_does_not_start_while_another_has_the_lease_that_expired_before_it
     eventually("the next one runs", lambda: running(namespace, "next"))
     eventually("the keeper has been restarted", lambda: keeper()["restartCount"])
     assert "running" not in namespace.get("pod/brief")["status"]["containerStatuses"][0]["state"]
-    assert keeper()["lastState"]["terminated"]["exitCode"] == 4
+    # The kubelet prunes all but the latest ended run of an init container, which can leave `lastState` empty.
+    restarted = keeper()
+    assert {**restarted["lastState"], **restarted["state"]}["terminated"]["exitCode"] == 4
 
 
 def test_a_wait_that_the_acquire_container_does_fails_the_pod_at_its_timeout(namespace):
