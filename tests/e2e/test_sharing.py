@@ -5,11 +5,16 @@ import random
 import secrets
 from collections import Counter
 from contextlib import suppress
+from datetime import datetime, timedelta
+from itertools import pairwise
 
 import pytest
 
-from tests.e2e.cluster import SYSTEM, Namespace, kubectl
-from tests.e2e.test_admission import annotated
+from tests.e2e.cluster import SYSTEM, Namespace, kubectl, lose_everything
+from tests.e2e.examples import history
+from tests.e2e.test_admission import annotated, ended
+from tests.e2e.test_kinds import STAY, konductor, running
+from tests.e2e.test_outages import without_controller
 from tests.e2e.test_schedule import LONG, eventually, kill_controller
 
 PERMITS, CAP, JOBS = 4, 2, 20
@@ -148,3 +153,66 @@ def test_a_withdrawal_refuses_new_pods_and_lets_a_holder_finish(places):
     listed = "jsonpath={.metadata.annotations.konductor\\.io/guests}"
     eventually(lambda: host("get", "secret/konductor-connection", "-o", listed) == other.name, "its access ends")
     assert "does not allow this user" in team.run("late", acquire)
+
+
+@pytest.mark.parametrize("mode", ["init", "schedule"])
+def test_guests_share_a_key_until_its_holder_is_evicted(places, mode):
+    host, (first, second, third) = places
+    host.apply(konductor("Mutex", "table", keyed=True, ttl="10m"))
+
+    def load(script, key):
+        return annotated("load", script, acquire_namespace=host.name, acquire_mutex=f"table/{key}", wait_mode=mode)
+
+    first.apply(load(STAY, "orders"))
+    eventually(lambda: running(first, "load"), "the first one runs")
+    second.apply(load("true", "orders"))
+    host.until_status("mutexes.konductor.io/table", {"waiting": 1})
+    third.apply(load("true", "customers"))
+    ended(third, "load")
+    assert second.get("pod/load")["status"]["phase"] == "Pending"
+
+    eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "load"}})
+    kubectl("create", "--raw", f"/api/v1/namespaces/{first.name}/pods/load/eviction", "-f", "-", given=eviction)
+    ended(second, "load")
+
+
+@pytest.mark.parametrize("mode", ["init", "schedule"])
+def test_guests_share_a_window(places, mode):
+    host, teams = places
+    host.apply(konductor("Semaphore", "api", permits=1, window="5s"))
+    for team in teams:
+        team.apply(annotated("call", "true", acquire_namespace=host.name, acquire_semaphore="api", wait_mode=mode))
+    for team in teams:
+        ended(team, "call")
+    grants = [each for each in history(host, "semaphore/api") if each["type"] == "granted"]
+    assert sorted(each["holder"] for each in grants) == [f"@{team.name}/call" for team in teams]
+    moments = [datetime.fromisoformat(each["at"]) for each in grants]
+    assert all(later - earlier >= timedelta(seconds=5) for earlier, later in pairwise(moments))
+
+
+def test_a_guest_acquires_through_its_local_api(places):
+    host, (team, _, _) = places
+    post = "import urllib.request as r; r.urlopen('http://127.0.0.1:9632/v1/semaphores/db/acquire', b'{}')"
+    script = f'PATH=/opt/konductor/python/bin:$PATH python3 -c "{post}"; {STAY}'
+    team.apply(annotated("app", script, acquire_namespace=host.name, api="true"))
+    (lease,) = host.until_status("semaphore/db", {"inUse": 1})["status"]["holders"]
+    assert (lease["namespace"], lease["pod"]) == (team.name, "app")
+    team("delete", "pod/app")
+    host.until_status("semaphore/db", {"inUse": 0})
+
+
+def test_after_a_restore_only_the_living_guest_keeps_its_lease(places):
+    """Both have one name, and a TTL that outlasts the test."""
+    host, (living, dead, _) = places
+    for team in (living, dead):
+        team.apply(guest(host, "load", STAY, ttl="10m"))
+        eventually(lambda team=team: running(team, "load"), "it runs")
+    before = host.until_status("semaphore/db", {"inUse": 2})["status"]["holders"]
+    with without_controller():
+        dead("delete", "pod/load")
+        lose_everything()
+    (after,) = host.until_status("semaphore/db", {"inUse": 1})["status"]["holders"]
+    assert [each["token"] for each in before if each["namespace"] == living.name] == [after["token"]]
+    over_the_cap = f"koncli -n {host.name} semaphore acquire db --permits={CAP} --timeout=0 2>&1 || true"
+    assert f"1/{CAP} by this namespace" in living.run("more", over_the_cap)
+    assert living("exec", "load", "-c", "main", "--", "sh", "-c", "cat /var/run/konductor/grants/*/state") == "held\n"
