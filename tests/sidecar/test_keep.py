@@ -10,6 +10,7 @@ import sys
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -21,7 +22,7 @@ from konductor_sidecar import ready
 from konductor_sidecar._sync.ledger import Ledger
 from konductor_sidecar.keeper import RELEASE_TIMEOUT
 from konductor_sidecar.volume import HELD, Volume, as_grant
-from tests.servers import full_of_threads, until
+from tests.servers import Stopwatch, full_of_threads, until
 from tests.sidecar.running import UID, as_first_process, children
 
 if TYPE_CHECKING:
@@ -30,7 +31,8 @@ if TYPE_CHECKING:
     from tests.servers import Server
     from tests.sidecar.running import Pod
 
-TTL = "2s"
+TTL_SECONDS = 2
+TTL = f"{TTL_SECONDS}s"
 ADOPTED = "5s"
 """A TTL longer than a loaded machine takes to start the keeper, where the token is to stay the same."""
 
@@ -44,6 +46,16 @@ def acquired(pod: Pod, ttl: str = TTL, **amounts: int) -> None:
     for grant in grants:
         volume.show(grant, HELD)
     volume.write_grants(grants)
+
+
+@contextmanager
+def outage(server):
+    """Pause Redis for at least a TTL. It expires a lease later than the keeper, which would otherwise keep it again."""
+    server.pause()
+    paused = Stopwatch()
+    yield
+    until(lambda: paused.seconds > TTL_SECONDS, "the lease has expired in Redis")
+    server.resume()
 
 
 def renewals(pod: Pod, name: str = "load") -> int:
@@ -171,10 +183,9 @@ def test_a_lease_that_could_not_be_renewed_in_time_is_lost_and_reported_once_red
 ) -> None:
     acquired(fragile)
     keeper = fragile.keep(KONDUCTOR_SOCKET_TIMEOUT="500ms")
-    fragile_server.pause()
-    keeper.said("is lost: its TTL passed before it could be renewed")
-    assert fragile.grant("load", "state") == "lost"
-    fragile_server.resume()
+    with outage(fragile_server):
+        keeper.said("is lost: its TTL passed before it could be renewed")
+        assert fragile.grant("load", "state") == "lost"
     until(lambda: fragile.k.semaphore("load").events()[-1].type == "lost", "the history has it")
     # A restart of the keeper does not bring it back.
     keeper.end(signal.SIGKILL)
@@ -235,10 +246,9 @@ def test_a_term_while_it_acquires_again_leaves_nothing_behind(pod: Pod) -> None:
 def test_an_unreported_loss_is_reported_by_the_next_keeper(fragile: Pod, fragile_server: Server) -> None:
     acquired(fragile)
     keeper = fragile.keep(KONDUCTOR_SOCKET_TIMEOUT="300ms")
-    fragile_server.pause()
-    keeper.said("is lost")
-    keeper.end(signal.SIGKILL)
-    fragile_server.resume()
+    with outage(fragile_server):
+        keeper.said("is lost")
+        keeper.end(signal.SIGKILL)
     (fragile.volume / "ready").unlink()
     fragile.keep()
     until(lambda: fragile.k.semaphore("load").events()[-1].type == "lost", "the history has it")
