@@ -51,13 +51,14 @@ def serve(cli: Cli, *, port: int = 0, under: Sequence[str] = (), **env: str) -> 
     return Served(process, process.said("http://"))
 
 
-def queue(k: Konductor, ref: str, *holders: str, permits: int = 1, pod: str = "") -> None:
+def queue(k: Konductor, ref: str, *holders: str, permits: int = 1, pod: str = "") -> list[AcquireRequest]:
     """Queue a request for each holder. It waits as long as one whose process is busy: a minute."""
     kind, name, key = leased_object(ref)
     keys = ObjectKeys(k.namespace, kind, name, key)
-    for holder in holders:
-        request = AcquireRequest((keys,), (permits,), holder, ttl_ms=600_000, owner=Owner(pod))
+    requests = [AcquireRequest((keys,), (permits,), holder, ttl_ms=600_000, owner=Owner(pod)) for holder in holders]
+    for request in requests:
         k.driver.call(request.call("wait"))
+    return requests
 
 
 def hold(k: Konductor, ref: str, *pods: str) -> None:

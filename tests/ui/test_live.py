@@ -96,11 +96,11 @@ def test_rows_keep_their_order_and_the_user_focus_and_selection_while_objects_ch
 def test_a_focused_waiter_keeps_the_focus_when_those_before_it_are_gone(cli: Cli, page: Page) -> None:
     cli.k.semaphore("s").define(1)
     cli.k.semaphore("s").acquire(holder="worker")
-    queue(cli.k, "semaphore/s", "first", "second", "third")
+    first, *_ = queue(cli.k, "semaphore/s", "first", "second", "third")
     page.goto(serve(cli).page("/etl/semaphore/s"))
     waiter = page.locator("[id^=w-]").get_by_role("link", name="third")
     waiter.focus()
-    cli.k.semaphore("s").release("worker")
+    cli.k.driver.call(first.cancel("cancelled"))  # a release could skip all three, which have no connection
     expect(page.locator("[id^=w-]").last).to_contain_text("it is number 2 of 2")
     expect(waiter).to_be_focused()
 
