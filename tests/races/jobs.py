@@ -270,20 +270,22 @@ class TimeIsUpError(Exception):
     """Raised by a signal."""
 
 
-def run_signal_handlers() -> None:
-    """Do nothing. Python runs the handler of a signal that came before when it calls a function like this one."""
-
-
 def be_interrupted_at_the_end(link: Link, *, url: str, namespace: str, several: bool) -> None:
     """Hold a lease in a block, and get a signal around its end; say how often that came in time and left it held."""
+    armed = False  # a signal that another thread receives can be handled after its timer was cancelled
 
     def strike(*_: object) -> None:
-        raise TimeIsUpError
+        nonlocal armed
+        if armed:
+            armed = False
+            raise TimeIsUpError
 
     def block(after: float) -> None:
+        nonlocal armed
         amounts = {"semaphore/one": 1, "mutex/lock": 1}
         leases: Any = k.acquire_all(amounts) if several else k.semaphore("one").acquire(renew=True)
         with leases:
+            armed = True
             signal.setitimer(signal.ITIMER_REAL, after)
 
     interrupted = kept = 0
@@ -293,7 +295,7 @@ def be_interrupted_at_the_end(link: Link, *, url: str, namespace: str, several: 
             try:
                 block(1e-6 * (1 + 3 * turn))
                 signal.setitimer(signal.ITIMER_REAL, 0)
-                run_signal_handlers()
+                armed = False
             except TimeIsUpError:
                 interrupted += 1
             kept += k.semaphore("one").status().in_use
