@@ -23,12 +23,12 @@ from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import resource_of
 from tests.controller.program import Process, process
 from tests.controller.stage import Stage, eventually
-from tests.servers import Server
+from tests.support.servers import Server
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 
-    from tests.servers import Kind as ServerKind
+    from tests.support.servers import Kind as ServerKind
 
 ARRIVALS: Final = 10_000
 OBJECTS: Final = 1_000

@@ -28,7 +28,7 @@ from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.e2e.cluster import SYSTEM, Namespace, kubectl
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

@@ -23,7 +23,7 @@ import redis
 
 from konductor_core import Konductor
 from konductor_core.storage import keys
-from tests.servers import Kind, Server
+from tests.support.servers import Kind, Server
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping

@@ -33,7 +33,7 @@ from tests.controller.emulation.api import NAMESPACES
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import connected, label
-from tests.servers import Server
+from tests.support.servers import Server
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

@@ -17,8 +17,8 @@ from playwright.sync_api import sync_playwright
 from benchmarks import report
 from benchmarks.figures import Line, at_most, line
 from benchmarks.harness import Options, serving
-from tests import needs
 from tests.cli.conftest import cli_on
+from tests.support import needs
 from tests.ui.serving import crowd, serve
 from tests.ui.test_large import commands
 

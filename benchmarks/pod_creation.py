@@ -22,7 +22,7 @@ from konductor_webhook.configuration import SERVICE_PORT, configurations
 from tests.controller.program import cpu_seconds
 from tests.controller.stage import eventually
 from tests.e2e.cluster import kubectl
-from tests.servers import free_port
+from tests.support.servers import free_port
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -18,7 +18,7 @@ from benchmarks import report
 from benchmarks.figures import Line, at_most, line
 from tests.deploy.rendering import BASE
 from tests.e2e.cluster import SYSTEM, Namespace, kubectl, pod
-from tests.servers import until
+from tests.support.servers import until
 
 PLAIN: Final = "a plain pod"
 ANNOTATED: Final = "a pod with a wait and an acquire"

@@ -22,7 +22,7 @@ from benchmarks import report
 from benchmarks.figures import Line, Target, at_most, line
 from konductor_core.client import Konductor
 from konductor_webhook.limits import LEAST_MEMORY
-from tests.topologies import TlsServer
+from tests.support.topologies import TlsServer
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -18,7 +18,7 @@ from benchmarks import cluster_pods, pod_creation, report
 from benchmarks.control_plane import control_plane
 from tests.controller.program import running
 from tests.controller.stage import eventually
-from tests.servers import Server
+from tests.support.servers import Server
 
 if TYPE_CHECKING:
     from benchmarks.figures import Line

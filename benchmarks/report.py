@@ -8,7 +8,7 @@ from importlib import metadata
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tests.servers import version
+from tests.support.servers import version
 
 if TYPE_CHECKING:
     from benchmarks.figures import Line

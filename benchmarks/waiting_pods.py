@@ -37,8 +37,8 @@ from konductor_core.controller.tenants.quotas import PRESSURE
 from konductor_core.drivers.server import PROBE_INTERVAL
 from tests.controller.program import cpu_seconds, resident_mb
 from tests.deploy.rendering import BASE
-from tests.servers import Server, until
-from tests.topologies import TlsServer
+from tests.support.servers import Server, until
+from tests.support.topologies import TlsServer
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection

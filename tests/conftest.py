@@ -8,8 +8,8 @@ fake_server                   a new FakeServer of fakeredis for each test
 backend                       a connected client on fakeredis, Redis and Valkey, one after the other
 fresh_server                  makes servers of the test's own, to kill, pause and configure
 
-A deployment is a server behind a unix socket, or what KONDUCTOR_TEST_DEPLOYMENT names; `tests.topologies` has them
-all. A missing redis-server skips the test at home, and fails it where CI=true (`tests.needs`).
+A deployment is a server behind a unix socket, or what KONDUCTOR_TEST_DEPLOYMENT names; `topologies` has them
+all. A missing redis-server skips the test at home, and fails it where CI=true (`tests.support.needs`).
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ import fakeredis
 import hypothesis
 import pytest
 
-from tests import needs, topologies
-from tests.clusters import ClusterSet
-from tests.servers import KINDS, Kind, Server, version
+from tests.support import needs, topologies
+from tests.support.clusters import ClusterSet
+from tests.support.servers import KINDS, Kind, Server, version
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Final
 from PIL import Image
 from playwright.sync_api import sync_playwright
 
-from tests import needs
 from tests.cli.conftest import cli_on
 from tests.local.running import Local
-from tests.servers import Server
+from tests.support import needs
+from tests.support.servers import Server
 from tests.ui import night
 from tests.ui.serving import serve
 

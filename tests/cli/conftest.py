@@ -19,7 +19,7 @@ from tests.cli.running import KONCLI, Cli
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 @contextmanager

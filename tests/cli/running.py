@@ -17,8 +17,8 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from tests import needs
-from tests.servers import Stopwatch
+from tests.support import needs
+from tests.support.servers import Stopwatch
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.storage import acl
-from tests.certificates import Authority
 from tests.cli.conftest import cli_on
 from tests.cli.kubectl import Kubectl
-from tests.sentinels import SERVICE, SentinelSet
-from tests.servers import free_port, until
+from tests.support.certificates import Authority
+from tests.support.sentinels import SERVICE, SentinelSet
+from tests.support.servers import free_port, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from tests.cli.running import Cli
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 HOST = "konductor-redis.konductor-system.svc"
 POD = "pod/konductor-redis-0:6379"

@@ -14,14 +14,14 @@ from koncli.doctor.rights import TRIED
 from konductor_core.storage import acl
 from konductor_core.storage.library import NAME, SOURCE
 from tests.cli.conftest import cli_on
-from tests.clusters import ClusterSet
-from tests.sentinels import SentinelSet
-from tests.topologies import TenantServer
+from tests.support.clusters import ClusterSet
+from tests.support.sentinels import SentinelSet
+from tests.support.topologies import TenantServer
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli, Result
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 NAMES = ["connection", "server", "topology", "memory", "persistence", "replicas", "clock", "rights", "controller"]
 NAMES += ["channel", "functions"]

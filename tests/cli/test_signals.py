@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.cli.running import KONCLI, PATIENCE
-from tests.lost_signals import struck_in_a_finalizer
-from tests.servers import until
+from tests.support.lost_signals import struck_in_a_finalizer
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli

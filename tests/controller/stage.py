@@ -17,7 +17,7 @@ from konductor_core.controller.settings import ControllerSettings
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, Api
-from tests.servers import Stopwatch, free_port
+from tests.support.servers import Stopwatch, free_port
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable

@@ -18,13 +18,13 @@ import pytest
 from konductor_core import Konductor, Settings
 from konductor_core.controller.datastore.store import Store
 from konductor_core.controller.leader import MARGIN, Leader
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TTL = 3.0
 LONG = 30.0

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     import pytest
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 

@@ -14,7 +14,7 @@ from tests.controller.stage import Stage, eventually
 if TYPE_CHECKING:
     import pytest
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 OBJECTS: Final = 1_000
 STUCK: Final = 1.0

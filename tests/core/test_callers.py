@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.settings import callers
-from tests import needs
-from tests.servers import until
+from tests.support import needs
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from tests import needs
 from tests.deploy.rendering import ROOT
+from tests.support import needs
 
 RECORDS = '#!/bin/sh\necho "${0##*/}" "$@" >> "$CALLS"\n'
 PROBE = """\

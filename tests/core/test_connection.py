@@ -16,7 +16,7 @@ from konductor_core.drivers.failures import Attempts, is_full
 from konductor_core.drivers.options import options_of
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
-from tests.certificates import Authority
+from tests.support.certificates import Authority
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from konductor_core.errors import InvalidInput
 from konductor_core.models.documents import dump_yaml, load_yaml
-from tests import needs
+from tests.support import needs
 
 if TYPE_CHECKING:
     from pathlib import Path

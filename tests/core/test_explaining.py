@@ -13,7 +13,7 @@ from konductor_core.flows.scenes import Awaited
 from konductor_core.models import BarrierSpec, Holder, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.scenes import (
+from tests.support.scenes import (
     MINUTE,
     NOW,
     barrier,

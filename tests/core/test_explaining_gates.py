@@ -9,7 +9,7 @@ import pytest
 
 from konductor_core.models import Check, Condition, GateSpec
 from konductor_core.values.identity import Kind
-from tests.scenes import NOW, barrier, commands, lease, lines, listener, mutex, permits, status, told
+from tests.support.scenes import NOW, barrier, commands, lease, lines, listener, mutex, permits, status, told
 
 
 def check(type_: str, name: str, state: str, message: str = "", *, met: bool = False, namespace: str = "etl") -> Check:

@@ -17,7 +17,7 @@ from konductor_core.flows.scenes import Awaited, Scene
 from konductor_core.models import NamespaceUse, SemaphoreSpec
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind
-from tests.scenes import barrier, commands, lease, lines, permits, told, waiter
+from tests.support.scenes import barrier, commands, lease, lines, permits, told, waiter
 
 if TYPE_CHECKING:
     from konductor_core.explain.explanation import Explanation

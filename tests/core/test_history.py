@@ -17,7 +17,7 @@ from konductor_core.explain.runs import Run, runs
 from konductor_core.flows.scenes import Scene
 from konductor_core.models import Event, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.scenes import MINUTE, NOW, barrier, lease, mutex, permits, waiter
+from tests.support.scenes import MINUTE, NOW, barrier, lease, mutex, permits, waiter
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

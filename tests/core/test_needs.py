@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests import needs
+from tests.support import needs
 
 
 def test_a_missing_program_skips_at_home(monkeypatch: pytest.MonkeyPatch) -> None:

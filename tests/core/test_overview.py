@@ -10,7 +10,7 @@ from konductor_core.explain.overview import Overview, overview
 from konductor_core.flows.scenes import Awaited, Scene
 from konductor_core.models import SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.scenes import MINUTE, barrier, lease, mutex, permits, waiter
+from tests.support.scenes import MINUTE, barrier, lease, mutex, permits, waiter
 
 
 def seen(*statuses: Any, awaited: Awaited | None = None) -> Overview:

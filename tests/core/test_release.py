@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests import needs
+from tests.support import needs
 from tools import changelog
 from tools.release import _address
 

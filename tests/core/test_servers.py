@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 import pytest
 import redis
 
-from tests.servers import KINDS, Kind, free_port, until
+from tests.support.servers import KINDS, Kind, free_port, until
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 def test_a_backend_is_empty_and_runs_lua(backend: redis.Redis) -> None:

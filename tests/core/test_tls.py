@@ -13,8 +13,8 @@ from konductor_core.client import Konductor
 from konductor_core.drivers.tls import authority, context
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.settings.config import Settings
-from tests.certificates import Authority
-from tests.topologies import TlsServer
+from tests.support.certificates import Authority
+from tests.support.topologies import TlsServer
 
 SECURE = {"KONDUCTOR_REDIS_URL": "rediss://h", "KONDUCTOR_NAMESPACE": "n", "KONDUCTOR_HOLDER": "me"}
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 import yaml
 
-from tests import needs
+from tests.support import needs
 from tools import dist
 from tools.stamps import REGISTRY, VERSION
 

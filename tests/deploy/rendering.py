@@ -13,7 +13,7 @@ import jsonschema
 import referencing
 import yaml
 
-from tests import needs
+from tests.support import needs
 from tools.deploy import CHART, template
 
 __all__ = [

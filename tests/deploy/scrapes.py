@@ -19,8 +19,8 @@ from konductor_core.models import SPECS, STATUSES, Holder, Listener, Waiter
 from konductor_core.pods.annotations import CONTROLLER, SYSTEM_NAMESPACE
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_webhook.app import Metrics as WebhookMetrics
-from tests import needs
 from tests.deploy.rendering import named, render
+from tests.support import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -15,8 +15,8 @@ from konductor_core import __version__
 from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.pods.annotations import REDIS_CERTIFICATE
 from konductor_core.settings.config import IN_CLUSTER_URL
-from tests import needs
 from tests.deploy.rendering import CHART, VALUES, containers, documents, named, pods, render, run
+from tests.support import needs
 from tools.deploy import template
 from tools.stamps import REGISTRY, VERSION
 from tools.values_schema import comments

@@ -17,7 +17,7 @@ from konductor_core.certificates.secret import now
 from konductor_core.storage import acl
 from konductor_core.storage.library import NAME
 from tests.deploy.rendering import containers, named, pods, render
-from tests.servers import executable, free_port, until, version
+from tests.support.servers import executable, free_port, until, version
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import pytest
 
-from tests.clusters import ClusterSet
-from tests.servers import KINDS, Kind
+from tests.support.clusters import ClusterSet
+from tests.support.servers import KINDS, Kind
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.deployments.tour import tour, tour_async
-from tests.servers import KINDS, Kind
-from tests.topologies import DEPLOYMENTS
+from tests.support.servers import KINDS, Kind
+from tests.support.topologies import DEPLOYMENTS
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,11 +9,11 @@ import redis
 import redis.asyncio
 
 from konductor_core import AsyncKonductor, InvalidInput, Konductor, Unavailable
-from tests.clusters import ClusterSet
 from tests.deployments.tour import TEAM, tour, tour_async, use_async
-from tests.sentinels import SERVICE, SentinelSet
-from tests.servers import free_port, until
-from tests.topologies import PASSWORD, TcpServer, TenantServer, TlsServer
+from tests.support.clusters import ClusterSet
+from tests.support.sentinels import SERVICE, SentinelSet
+from tests.support.servers import free_port, until
+from tests.support.topologies import PASSWORD, TcpServer, TenantServer, TlsServer
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ import pytest
 
 from konductor_core import Konductor, Unavailable
 from tests.deployments.tour import tour, tour_async
-from tests.sentinels import SERVICE, SentinelSet
-from tests.servers import free_port
-from tests.topologies import ESCAPED, TcpServer, TlsServer
+from tests.support.sentinels import SERVICE, SentinelSet
+from tests.support.servers import free_port
+from tests.support.topologies import ESCAPED, TcpServer, TlsServer
 
 
 @pytest.mark.parametrize(

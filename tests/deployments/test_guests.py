@@ -15,9 +15,9 @@ from konductor_core.settings.redis_url import with_user
 from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE
 from konductor_core.values import process
-from tests.clusters import ClusterSet
 from tests.deployments.conftest import directory
-from tests.servers import KINDS, Server, until
+from tests.support.clusters import ClusterSet
+from tests.support.servers import KINDS, Server, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor, WaitTimeout
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 _REDIS_CLI = """#!/bin/sh
 # Against the test's server, and as on a terminal unless it is part of a pipe.

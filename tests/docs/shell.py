@@ -14,7 +14,7 @@ import time
 from typing import TYPE_CHECKING, Self
 
 from tests.docs.blocks import matches
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

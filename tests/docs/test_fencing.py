@@ -12,9 +12,9 @@ import psycopg
 import pytest
 
 from konductor_core import Konductor
-from tests import needs
 from tests.docs.blocks import blocks
-from tests.servers import until
+from tests.support import needs
+from tests.support.servers import until
 
 TABLE = next(each.text for each in blocks("docs/mutex.md") if each.language == "sql")
 RECIPE = next(each.text for each in blocks("docs/mutex.md") if "def fence(" in each.text)

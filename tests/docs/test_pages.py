@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests import needs
 from tests.docs.blocks import PAGES, blocks
+from tests.support import needs
 
 if TYPE_CHECKING:
     from tests.docs.conftest import Runner

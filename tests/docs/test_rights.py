@@ -15,11 +15,11 @@ from konductor_core import AsyncKonductor, Konductor, WaitTimeout
 from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE
 from tests.docs.blocks import ROOT
-from tests.servers import Kind, free_port, until
+from tests.support.servers import Kind, free_port, until
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 PAGE = (ROOT / "docs/redis.md").read_text(encoding="utf-8")
 RULE = shlex.split(re.search(r"^\$ redis-cli acl setuser team-a (.*)$", PAGE, re.MULTILINE)[1])  # type: ignore[index]

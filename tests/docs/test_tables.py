@@ -18,13 +18,13 @@ from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
 from tests.docs.blocks import ROOT
-from tests.looking import look
-from tests.servers import until
+from tests.support.looking import look
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import redis
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 LIBRARY = (ROOT / "docs/library.md").read_text(encoding="utf-8")
 REDIS = (ROOT / "docs/redis.md").read_text(encoding="utf-8")

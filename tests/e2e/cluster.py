@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, Final
 import yaml
 
 from konductor_webhook.containers import SLIM_IMAGE
-from tests import needs
 from tests.deploy.rendering import ROOT
-from tests.servers import until
+from tests.support import needs
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Final
 
 import pytest
 
-from tests import needs
 from tests.deploy.rendering import BASE
 from tests.e2e.cluster import SYSTEM, Namespace, kubectl
+from tests.support import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from konductor_core.pods.annotations import PREFIX, SYSTEM_NAMESPACE, WEBHOOK
 from tests.e2e.cluster import PATIENCE, Document, environment, kubectl, pod
 from tests.e2e.test_objects import barrier, semaphore
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Namespace

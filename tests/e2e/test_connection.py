@@ -9,7 +9,7 @@ import yaml
 
 from tests.deploy.rendering import render
 from tests.e2e.cluster import SYSTEM, kubectl, pod
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Namespace

@@ -8,12 +8,12 @@ from contextlib import suppress
 import pytest
 import yaml
 
-from tests import needs
 from tests.deploy.rendering import BASE, ROOT
 from tests.e2e.cluster import SYSTEM, VERSION, kubectl
 from tests.e2e.test_admission import annotated, ended
 from tests.e2e.test_kinds import konductor
-from tests.servers import free_port, until
+from tests.support import needs
+from tests.support.servers import free_port, until
 from tools.install import IMAGES
 from tools.stamps import REGISTRY
 

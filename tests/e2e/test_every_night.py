@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from tests.e2e.cluster import PATIENCE
 from tests.e2e.examples import Example
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document, Namespace

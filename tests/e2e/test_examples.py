@@ -11,7 +11,7 @@ import pytest
 from konductor_core.values.guests import split_guest
 from tests.e2e.cluster import PATIENCE
 from tests.e2e.examples import Example, history
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Namespace

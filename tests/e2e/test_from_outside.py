@@ -12,11 +12,11 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests import needs
 from tests.deploy.rendering import ROOT
 from tests.e2e.cluster import SYSTEM, kubectl
 from tests.e2e.examples import Example
-from tests.servers import until
+from tests.support import needs
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -11,7 +11,7 @@ from tests.e2e.cluster import SYSTEM, kubectl
 from tests.e2e.test_admission import annotated
 from tests.e2e.test_connection import install
 from tests.e2e.test_kinds import STAY, eventually, konductor, running
-from tests.servers import until
+from tests.support.servers import until
 
 REDIS = "statefulset/konductor-redis"
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from tests.e2e.cluster import PATIENCE
 from tests.e2e.test_admission import annotated, job
 from tests.e2e.test_objects import barrier
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Namespace

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.cluster import PATIENCE
 from tests.e2e.examples import history
 from tests.e2e.test_admission import annotated, ended, job
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable

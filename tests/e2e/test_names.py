@@ -8,7 +8,7 @@ from tests.e2e.cluster import lose_everything
 from tests.e2e.test_admission import annotated
 from tests.e2e.test_gates import job
 from tests.e2e.test_objects import barrier
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document, Namespace

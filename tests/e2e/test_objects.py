@@ -10,7 +10,7 @@ import pytest
 from konductor_core.models import SPECS, STATUSES
 from konductor_core.values.identity import Kind
 from tests.e2e.cluster import Document, Namespace, kubectl, pod
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

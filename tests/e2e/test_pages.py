@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_webhook.containers import SLIM_IMAGE
-from tests import needs
 from tests.deploy.rendering import ROOT
 from tests.docs.blocks import PAGES, blocks
 from tests.docs.shell import Shell
 from tests.e2e.cluster import IMAGE, VERSION, kubectl
-from tests.servers import until
+from tests.support import needs
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.e2e.cluster import SYSTEM, kubectl, pod
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document, Namespace

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests import needs
 from tests.e2e.cluster import SYSTEM, Document, Namespace, kubectl, pod
 from tests.e2e.test_admission import annotated, ended
 from tests.e2e.test_objects import barrier, semaphore
 from tests.e2e.test_outages import without_controller
-from tests.servers import until
+from tests.support import needs
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

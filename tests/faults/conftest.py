@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from tests.failovers import NamedPair
     from tests.races.crew import Zygote
-    from tests.topologies import Deployment
+    from tests.support.failovers import NamedPair
+    from tests.support.topologies import Deployment
 
 __all__ = ["lag", "zygote"]
 

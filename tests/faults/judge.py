@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any, Self
 
 from konductor_core.errors import KonductorError
 from konductor_core.values.durations import CLAIM_WINDOW
-from tests.checker import Absence, Rules, check_permits
-from tests.checker_clients import check_barrier, check_beliefs
-from tests.checker_latches import check_completions, check_waitgroup
 from tests.faults.objects import BARRIER, EXPECTED, GROUP, NAMESPACE, ONCE, PERMITTED, SEMAPHORE, TALLY
-from tests.history import Event, PatientRecorder, server_ms, stream_of
 from tests.races.crew import Crew, Worker, Zygote
-from tests.servers import until
+from tests.support.checker import Absence, Rules, check_permits
+from tests.support.checker_clients import check_barrier, check_beliefs
+from tests.support.checker_latches import check_completions, check_waitgroup
+from tests.support.history import Event, PatientRecorder, server_ms, stream_of
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import random

@@ -1,6 +1,6 @@
 """Load of clients while faults strike: mixed requests on an object of each kind, sync and async.
 
-They write lines as `tests/checker_clients.py` and `tests/checker_latches.py` read them, each with its `object`, and
+They write lines as `tests/support/checker_clients.py` and `checker_latches.py` read them, each with its `object`, and
 some more: `arrives` and `waits` before a request is sent, `refused` when it ended with an error, `over` at the end. No
 wait has a timeout, so that one that is stuck is seen: the client does not end.
 """

@@ -22,9 +22,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError
 from konductor_core.settings.config import Settings
-from tests.proxy import Proxy
-from tests.sentinels import SentinelSet
-from tests.servers import Server, until
+from tests.support.proxy import Proxy
+from tests.support.sentinels import SentinelSet
+from tests.support.servers import Server, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable

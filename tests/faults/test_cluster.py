@@ -12,11 +12,11 @@ import pytest
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
-from tests.checker_clients import backwards
-from tests.clusters import ClusterSet, slot_of
 from tests.faults.judge import BACK_MS, GHOSTS_MS, say, wait_until
 from tests.faults.objects import NAMESPACE
-from tests.servers import until
+from tests.support.checker_clients import backwards
+from tests.support.clusters import ClusterSet, slot_of
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from tests.faults.conftest import Trials
     from tests.faults.judge import Trial
     from tests.races.conftest import Lag
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.faults.judge import Trial, say, wait_until
-from tests.proxy import Proxy
-from tests.servers import until
+from tests.support.proxy import Proxy
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import random
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.faults.conftest import Trials
     from tests.races.conftest import Lag
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 pytestmark = pytest.mark.slow
 

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.client import Konductor
-from tests.checker_clients import backwards
-from tests.failovers import NamedPair
 from tests.faults.judge import BACK_MS, GHOSTS_MS, say, wait_until
 from tests.faults.objects import BARRIER, EXPECTED, NAMESPACE
-from tests.sentinels import SentinelSet
-from tests.servers import until
+from tests.support.checker_clients import backwards
+from tests.support.failovers import NamedPair
+from tests.support.sentinels import SentinelSet
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import random

@@ -8,20 +8,20 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.client import Konductor
-from tests.checker_latches import check_gate
 from tests.faults.judge import say, wait_until
 from tests.faults.objects import NAMESPACE
-from tests.history import Recorder, server_ahead_ms, stream_of
-from tests.proxy import Proxy
 from tests.races.crew import Crew
-from tests.servers import until
+from tests.support.checker_latches import check_gate
+from tests.support.history import Recorder, server_ahead_ms, stream_of
+from tests.support.proxy import Proxy
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Iterator
 
     from tests.races.crew import Zygote
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 pytestmark = pytest.mark.slow
 

@@ -8,15 +8,15 @@ import pytest
 
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable
-from tests.checker import check_permits
 from tests.faults.objects import NAMESPACE, PERMITS, SEMAPHORE
+from tests.support.checker import check_permits
 
 if TYPE_CHECKING:
     import redis
 
     from tests.conftest import FreshServer
     from tests.faults.conftest import Trials
-    from tests.servers import Kind
+    from tests.support.servers import Kind
 
 
 def fill(client: redis.Redis) -> None:

@@ -14,9 +14,9 @@ import pytest
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.settings import connection
 from konductor_core.settings.config import Settings
-from tests.certificates import Authority
-from tests.sentinels import SentinelSet
-from tests.servers import Server, free_port, until
+from tests.support.certificates import Authority
+from tests.support.sentinels import SentinelSet
+from tests.support.servers import Server, free_port, until
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer

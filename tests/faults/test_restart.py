@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.checker import Rules, check_permits
 from tests.faults.judge import Trial, say, wait_until
 from tests.faults.objects import NAMESPACE, PERMITS, PERMITTED, SEMAPHORE
-from tests.history import Event, stream_of
+from tests.support.checker import Rules, check_permits
+from tests.support.history import Event, stream_of
 
 if TYPE_CHECKING:
     import random
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.faults.conftest import Trials
     from tests.races.conftest import Lag
-    from tests.servers import Kind, Server
+    from tests.support.servers import Kind, Server
 
 pytestmark = pytest.mark.slow
 

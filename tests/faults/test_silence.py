@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.checker import LATE_MS
 from tests.faults.judge import Trial, say
 from tests.faults.objects import NAMESPACE, PERMITS, SEMAPHORE
-from tests.proxy import Proxy
-from tests.servers import until
+from tests.support.checker import LATE_MS
+from tests.support.proxy import Proxy
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.faults.conftest import Trials
     from tests.races.conftest import Lag
     from tests.races.crew import Worker
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 UNHEARD_MS = 5_500
 """A waiter that may not subscribe polls every 5 s."""

@@ -8,7 +8,7 @@ from math import inf
 import pytest
 
 from konductor_core.drivers.threads import call_with_timeout
-from tests.servers import until
+from tests.support.servers import until
 
 
 def test_a_call_within_its_timeout_returns_or_raises() -> None:

@@ -22,7 +22,7 @@ from tests.controller.tenants.test_tenancy import connected, guarded, label
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 __all__ = ["guarded"]
 

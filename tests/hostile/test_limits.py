@@ -18,8 +18,8 @@ from tests.hostile.test_namespaces import runs
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
-    from tests.servers import Kind as ServerKind
-    from tests.servers import Server
+    from tests.support.servers import Kind as ServerKind
+    from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 MEGABYTE = 2**20

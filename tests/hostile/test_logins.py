@@ -14,7 +14,7 @@ from tests.controller.tenants.test_tenancy import NAME, connected, guarded, labe
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 __all__ = ["guarded"]
 

@@ -11,7 +11,7 @@ from tests.controller.emulation.api import NAMESPACES
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 KEYS = ("index", "dirty", "awaited", "seq", "marker", "mirrors")

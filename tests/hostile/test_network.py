@@ -9,7 +9,7 @@ from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import connected, label
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 SYSTEM = "konductor-system"  # it has the semaphore that elects the leader
 NAME = "konductor-redis-clients"

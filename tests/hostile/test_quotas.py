@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.controller import Controller
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 __all__ = ["guarded"]
 

@@ -11,14 +11,14 @@ import pytest
 from konductor_webhook.budget import Budget
 from konductor_webhook.inject import MAX_CONTAINERS
 from konductor_webhook.rotation import Certificate
-from tests.certificates import Authority
+from tests.support.certificates import Authority
 from tests.webhook.pods import pod
 from tests.webhook.serving import Served, material, review, serving, strict
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from tests.certificates import Pair
+    from tests.support.certificates import Pair
 
 
 async def test_a_pod_with_more_containers_than_a_node_runs_is_refused_before_any_work() -> None:

@@ -8,7 +8,7 @@ import tarfile
 from typing import TYPE_CHECKING, Final
 
 from konductor_webhook.containers import RESOURCES
-from tests import needs
+from tests.support import needs
 from tools.podman import Podman
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core import AsyncKonductor, Konductor, WaitTimeout, WouldBlock
 from tests.deployments.tour import tour, tour_async
-from tests.servers import Stopwatch, until
+from tests.support.servers import Stopwatch, until
 
 
 @pytest.mark.parametrize("options", [{}, {"decode_responses": True, "protocol": 3, "db": 1}], ids=str)

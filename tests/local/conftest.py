@@ -19,8 +19,8 @@ import pytest
 
 from koncli.local.containers import isolation
 from koncli.local.containers.process import is_allowed
-from tests import needs
 from tests.local.running import Local
+from tests.support import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

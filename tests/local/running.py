@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from tests.cli.running import forks
-from tests.servers import Stopwatch
+from tests.support.servers import Stopwatch
 
 if TYPE_CHECKING:
     import signal

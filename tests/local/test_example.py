@@ -17,7 +17,7 @@ from tests.local.running import KONCLI, PATIENCE
 
 if TYPE_CHECKING:
     from tests.local.running import Local
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "etl-pipeline"
 BIN = EXAMPLE / "bin"

@@ -13,7 +13,7 @@ import pytest
 from koncli.execution.processes import descendants
 from konductor_core.values.amounts import mode_of
 from tests.local.control.test_annotated import EXAMPLES, k, moments, run_on
-from tests.past import decided
+from tests.support.past import decided
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor

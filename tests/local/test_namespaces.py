@@ -16,7 +16,7 @@ from tests.local.teams import HOST, connections, guest, host, placed
 
 if TYPE_CHECKING:
     from tests.local.running import Local, Manifest
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TEAMS = ("team-a", "team-b")
 EXAMPLE = Path(__file__).parents[2] / "examples" / "shared-warehouse"

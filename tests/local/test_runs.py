@@ -12,7 +12,7 @@ from tests.local.running import bare_pod, container, job, konductor
 
 if TYPE_CHECKING:
     from tests.local.running import Local
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TRY = "n=$(cat /tries/n 2>/dev/null || echo 0); echo $((n+1)) > /tries/n; echo try $n on $HOSTNAME;"
 """The start of a script that counts its runs in the volume TRIES; $n is the number of earlier ones."""

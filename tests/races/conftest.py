@@ -17,15 +17,15 @@ from typing import TYPE_CHECKING, Self
 import pytest
 
 from konductor_core.client import Konductor
-from tests.history import Recorder, stream_of
 from tests.races.crew import Crew, Zygote
+from tests.support.history import Recorder, stream_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     import redis
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 NAMESPACE = "races"
 

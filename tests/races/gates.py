@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError
-from tests.looking import look_at_ours
+from tests.support.looking import look_at_ours
 
 if TYPE_CHECKING:
     from tests.races.jobs import Link

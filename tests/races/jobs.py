@@ -15,7 +15,7 @@ from konductor_core.flows.permits import AcquireRequest, acquire
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import leased_object
 from konductor_core.values.process import Owner
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import socket

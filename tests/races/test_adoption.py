@@ -10,12 +10,12 @@ import pytest
 
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.errors import InvalidInput, LeaseLost, WouldBlock
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TTL = 0.6
 

@@ -14,15 +14,15 @@ from konductor_core.client import Konductor
 from konductor_core.errors import LeaseLost, Unavailable
 from konductor_core.flows.permits import Released
 from konductor_core.handles._async.permits import AsyncSemaphore
-from tests.proxy import Proxy
-from tests.servers import Stopwatch, until
+from tests.support.proxy import Proxy
+from tests.support.servers import Stopwatch, until
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
     from konductor_core.handles.async_lease import AsyncLease
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TTL = 0.5
 TASKS = 12

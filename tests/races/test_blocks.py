@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from types import FrameType
 
     from tests.races.conftest import Place
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 @pytest.fixture

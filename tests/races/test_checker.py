@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.checker import Rules, check_permits
-from tests.checker_clients import Line, check_barrier, check_beliefs
-from tests.history import Event
+from tests.support.checker import Rules, check_permits
+from tests.support.checker_clients import Line, check_barrier, check_beliefs
+from tests.support.history import Event
 
 
 def created(permits: int = 1) -> Event:

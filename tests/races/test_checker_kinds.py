@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from konductor_core.values.amounts import MODE_PERMITS
-from tests.checker import check_permits
-from tests.checker_clients import Line, backwards
-from tests.checker_latches import check_completions, check_gate, check_waitgroup
-from tests.checker_several import check_several, check_visible
-from tests.history import Event
 from tests.races.test_checker import created, ended, granted, queued, released
+from tests.support.checker import check_permits
+from tests.support.checker_clients import Line, backwards
+from tests.support.checker_latches import check_completions, check_gate, check_waitgroup
+from tests.support.checker_several import check_several, check_visible
+from tests.support.history import Event
 
 READ, WRITE = MODE_PERMITS["read"], MODE_PERMITS["write"]
 

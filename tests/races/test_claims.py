@@ -11,14 +11,14 @@ import pytest
 
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.errors import LeaseLost
-from tests.proxy import Proxy
-from tests.servers import until
+from tests.support.proxy import Proxy
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.handles.lease import Lease
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 WINDOW = 5.0
 """Seconds of the claim window."""

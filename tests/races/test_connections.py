@@ -19,15 +19,15 @@ from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable, WaitTimeout, WouldBlock
 from konductor_core.flows.permits import Released
 from konductor_core.values.identity import Kind
-from tests.checker import Rules, check_permits
-from tests.servers import until
+from tests.support.checker import Rules, check_permits
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from tests.conftest import FreshServer
     from tests.races.conftest import Lag, Place
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 THREADS = 12
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TTL = 4.0
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from tests.checker import LATE_MS, Rules, check_permits
-from tests.history import server_ms
-from tests.servers import until
+from tests.support.checker import LATE_MS, Rules, check_permits
+from tests.support.history import server_ms
+from tests.support.servers import until
 
 if TYPE_CHECKING:
-    from tests.checker import Absence
     from tests.races.conftest import Lag, Place
     from tests.races.crew import Worker
+    from tests.support.checker import Absence
 
 CLAIM_MS = 5_000
 FOREVER_MS = 1 << 52

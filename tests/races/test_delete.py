@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from tests.races.conftest import NAMESPACE
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import redis

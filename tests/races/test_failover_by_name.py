@@ -14,8 +14,8 @@ from konductor_core.controller.datastore.store import Store
 from konductor_core.drivers.server import PROBE_INTERVAL
 from konductor_core.flows.permits import Released
 from konductor_core.settings.config import Settings
-from tests.failovers import NamedPair
-from tests.servers import until
+from tests.support.failovers import NamedPair
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

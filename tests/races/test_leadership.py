@@ -11,15 +11,15 @@ import pytest
 
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
-from tests.proxy import Proxy
-from tests.servers import until
+from tests.support.proxy import Proxy
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.handles.async_lease import AsyncLease
     from konductor_core.handles.lease import Lease
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 PATIENCE = 20.0
 

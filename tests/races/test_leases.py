@@ -20,8 +20,8 @@ from konductor_core.errors import LeaseLost, NotHolder, Unavailable
 from konductor_core.flows.permits import Released
 from konductor_core.settings.config import Settings
 from konductor_core.values.clock import boottime
-from tests.proxy import Proxy
-from tests.servers import KINDS, Kind, free_port, full_of_threads, until
+from tests.support.proxy import Proxy
+from tests.support.servers import KINDS, Kind, free_port, full_of_threads, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers.servers import Cluster
     from tests.conftest import FreshServer
     from tests.races.conftest import Place
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TTL = 0.5
 

@@ -10,18 +10,18 @@ from konductor_core.client import Konductor
 from konductor_core.errors import WaitTimeout
 from konductor_core.flows.permits import Released
 from konductor_core.storage.functions import FUNCTIONS
-from tests.checker import check_permits
-from tests.checker_clients import check_barrier
-from tests.history import Recorder, stream_of
-from tests.proxy import Proxy
+from tests.support.checker import check_permits
+from tests.support.checker_clients import check_barrier
+from tests.support.history import Recorder, stream_of
+from tests.support.proxy import Proxy
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     import redis
 
-    from tests.history import Event
-    from tests.servers import Server
+    from tests.support.history import Event
+    from tests.support.servers import Server
 
 
 class Line:

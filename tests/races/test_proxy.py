@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 import pytest
 import redis
 
-from tests.proxy import Proxy
-from tests.servers import until
+from tests.support.proxy import Proxy
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 @pytest.fixture

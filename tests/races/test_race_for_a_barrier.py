@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor, WaitTimeout
-from tests.checker_clients import check_barrier
-from tests.servers import until
+from tests.support.checker_clients import check_barrier
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Place

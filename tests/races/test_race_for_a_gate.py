@@ -6,9 +6,9 @@ import random
 import threading
 from typing import TYPE_CHECKING
 
-from tests.checker_latches import check_gate
-from tests.history import server_ahead_ms
-from tests.servers import until
+from tests.support.checker_latches import check_gate
+from tests.support.history import server_ahead_ms
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable

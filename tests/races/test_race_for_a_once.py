@@ -6,10 +6,10 @@ import random
 import threading
 from typing import TYPE_CHECKING
 
-from tests.checker import Rules, check_permits
-from tests.checker_latches import check_completions
 from tests.races.test_race_for_permits import FOREVER_MS
-from tests.servers import until
+from tests.support.checker import Rules, check_permits
+from tests.support.checker_latches import check_completions
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Place

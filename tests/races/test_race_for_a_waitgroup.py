@@ -6,8 +6,8 @@ import random
 import threading
 from typing import TYPE_CHECKING
 
-from tests.checker_latches import check_history
-from tests.servers import until
+from tests.support.checker_latches import check_history
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Place

@@ -7,13 +7,13 @@ import random
 import time
 from typing import TYPE_CHECKING, Any
 
-from tests.checker import LATE_MS, Rules, check_permits
-from tests.history import Event, server_ms, stream_of
 from tests.races.conftest import NAMESPACE
 from tests.races.test_race_for_permits import FOREVER_MS, holder_of, victim_among
 from tests.scripts.audit import keys_without_ttl
 from tests.scripts.clock import AgeingClock
-from tests.servers import until
+from tests.support.checker import LATE_MS, Rules, check_permits
+from tests.support.history import Event, server_ms, stream_of
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place

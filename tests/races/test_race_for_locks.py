@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.values.amounts import MODE_PERMITS
-from tests.checker import LATE_MS, Rules, check_permits
-from tests.checker_clients import check_beliefs
-from tests.history import server_ms
 from tests.races.test_race_for_permits import FOREVER_MS, holder_of, victim_among
-from tests.servers import until
+from tests.support.checker import LATE_MS, Rules, check_permits
+from tests.support.checker_clients import check_beliefs
+from tests.support.history import server_ms
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from konductor_core.handles._sync.locks import RWMutex

@@ -7,10 +7,10 @@ import random
 import time
 from typing import TYPE_CHECKING
 
-from tests.checker import LATE_MS, Rules, check_permits
-from tests.checker_clients import check_beliefs
-from tests.history import server_ms
-from tests.servers import until
+from tests.support.checker import LATE_MS, Rules, check_permits
+from tests.support.checker_clients import check_beliefs
+from tests.support.history import server_ms
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place

@@ -9,12 +9,12 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from konductor_core.values.amounts import MODE_PERMITS
-from tests.checker import Rules, check_permits
-from tests.checker_several import Amounts, Sample, check_several, check_visible
-from tests.history import server_ms
 from tests.races.conftest import NAMESPACE
 from tests.races.test_race_for_permits import holder_of, victim_among
-from tests.servers import until
+from tests.support.checker import Rules, check_permits
+from tests.support.checker_several import Amounts, Sample, check_several, check_visible
+from tests.support.history import server_ms
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from typing import Self

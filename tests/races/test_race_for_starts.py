@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.proxy import Proxy
-from tests.servers import until
+from tests.support.proxy import Proxy
+from tests.support.servers import until
 
 if TYPE_CHECKING:
-    from tests.history import Event
     from tests.races.conftest import Place
+    from tests.support.history import Event
 
 RACERS = 40
 STARTS = int(os.environ.get("KONDUCTOR_STARTS", "800"))

@@ -11,7 +11,7 @@ from konductor_core import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer

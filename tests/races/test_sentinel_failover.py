@@ -11,8 +11,8 @@ from konductor_core import AsyncKonductor, Konductor, WouldBlock
 from konductor_core.drivers.threads import Flag
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
-from tests.sentinels import SERVICE, SentinelSet
-from tests.servers import until
+from tests.support.sentinels import SERVICE, SentinelSet
+from tests.support.servers import until
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from konductor_core import AsyncKonductor, Konductor
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 HOUR = 3600.0
 

@@ -13,16 +13,16 @@ from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.drivers.sentinels import SentinelList
 from konductor_core.errors import Unavailable
-from tests.clusters import ClusterSet
-from tests.proxy import Proxy
-from tests.sentinels import SERVICE, SentinelSet
-from tests.servers import Stopwatch, until
+from tests.support.clusters import ClusterSet
+from tests.support.proxy import Proxy
+from tests.support.sentinels import SERVICE, SentinelSet
+from tests.support.servers import Stopwatch, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 GRACE = 0.5
 """Seconds by which a loaded machine may be late."""

@@ -7,9 +7,9 @@ import zipfile
 
 import pytest
 
-from tests import needs
 from tests.cli.running import ROOT
 from tests.controller.conftest import _no_pod, pytest_pyfunc_call
+from tests.support import needs
 
 __all__ = ["_no_pod", "pytest_pyfunc_call"]
 

@@ -10,14 +10,14 @@ import pytest
 from konductor_core import Konductor, WouldBlock
 from tests.releases.conftest import SECOND
 from tests.releases.test_side_by_side import koncli
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
     from tests.cli.running import Cli
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 pytestmark = pytest.mark.parametrize("release", [SECOND], indirect=True)
 

@@ -14,7 +14,7 @@ from konductor_core.pods.annotations import WORK
 from tests.controller.emulation import pods, workloads
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tests.servers import until
+from tests.support.servers import until
 
 BY_THE_CLOCK = {"observedAt", "expiresIn", "nextChangeIn"}
 """Fields that change while nothing happens."""

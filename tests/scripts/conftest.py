@@ -10,7 +10,7 @@ import pytest
 from konductor_core import Konductor
 from tests.scripts.bench import NAMESPACE, Bench
 from tests.scripts.clock import AgeingClock, FakeClock
-from tests.servers import KINDS
+from tests.support.servers import KINDS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -21,7 +21,7 @@ from tests.scripts.conftest import fake_bench, real_bench
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 __all__ = ["ComparingMachine", "profile", "try_out"]
 

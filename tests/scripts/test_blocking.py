@@ -10,7 +10,7 @@ import pytest
 from konductor_core import Konductor
 from konductor_core.errors import BarrierFailed, Impossible, LeaseLost, Replaced, WaitTimeout
 from tests.scripts.bench import NAMESPACE
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

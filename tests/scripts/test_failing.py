@@ -11,7 +11,7 @@ from konductor_core.controller.objects.restore import recover
 from konductor_core.errors import Failed
 from konductor_core.flows import restore, upkeep
 from konductor_core.values.identity import Kind
-from tests.failed_jobs import REASON, failed, report
+from tests.support.failed_jobs import REASON, failed, report
 
 BOTH = pytest.mark.parametrize("kind", ["barrier", "waitgroup"])
 

@@ -12,8 +12,8 @@ from konductor_core.models import Condition, GateSpec
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import UNATTENDED_AFTER, WAITER_TTL
 from konductor_core.values.identity import Kind
-from tests.looking import look
 from tests.scripts.audit import assert_only_passing_keys
+from tests.support.looking import look
 
 if TYPE_CHECKING:
     from konductor_core.handles._sync.latches import Gate

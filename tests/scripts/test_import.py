@@ -19,8 +19,8 @@ from konductor_core.flows.restore import (
 from konductor_core.models import BarrierSpec, BarrierStatus, GateStatus, SemaphoreSpec, SemaphoreStatus
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
-from tests.looking import look
-from tests.servers import until
+from tests.support.looking import look
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench

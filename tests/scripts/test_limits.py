@@ -16,13 +16,13 @@ from konductor_core.values.process import Owner
 from tests.scripts.bench import NAMESPACE, Bench, Request
 from tests.scripts.clock import AgeingClock
 from tests.scripts.conftest import real_bench
-from tests.servers import KINDS
+from tests.support.servers import KINDS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 SECOND = 1_000
 

@@ -14,7 +14,7 @@ from tests.scripts.machine import ComparingMachine, profile, try_out
 from tests.scripts.model_barrier import BarrierModel
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 SECOND = 1_000
 ARRIVALS = st.sampled_from(["a", "b", "c", "d", "e f", "g:{}"])

@@ -9,13 +9,13 @@ from hypothesis.stateful import initialize, rule
 
 from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
-from tests.looking import look
 from tests.scripts.audit import assert_only_passing_keys
 from tests.scripts.machine import ComparingMachine, profile, try_out
 from tests.scripts.model_gate import GateModel
+from tests.support.looking import look
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 JOBS = ("a", "b", "c")
 WANTED = st.lists(st.sampled_from(JOBS), max_size=3, unique=True).map(tuple)

@@ -16,7 +16,7 @@ from tests.scripts.model_semaphore import SemaphoreModel, Wish
 from tests.scripts.test_model_semaphore import SPECS, SemaphoreMachine
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 DAY = 24 * 3_600_000
 

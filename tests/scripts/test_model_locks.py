@@ -14,7 +14,7 @@ from tests.scripts.machine import profile, try_out
 from tests.scripts.test_model_semaphore import SemaphoreMachine
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 class LockMachine(SemaphoreMachine):

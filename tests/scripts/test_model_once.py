@@ -17,7 +17,7 @@ from tests.scripts.machine import ComparingMachine, profile, try_out
 from tests.scripts.model_once import OnceModel
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 HOLDERS = st.sampled_from(["a", "b", "c", "d e"])
 TTLS = st.sampled_from([10_000, 30_000])

@@ -21,7 +21,7 @@ from tests.scripts.model_semaphore import SemaphoreModel, Wish
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Request
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 Pair: TypeAlias = "tuple[Request, Wish]"
 

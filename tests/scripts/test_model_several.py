@@ -15,7 +15,7 @@ from tests.scripts.machine import ComparingMachine, profile, try_out
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Request
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 SECOND = 1_000
 NAMES = ("x", "y", "z")

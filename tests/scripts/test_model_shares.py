@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections import Counter
 
     from tests.scripts.bench import Request
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 PERMITS = 5
 CAPS = st.sampled_from([3, 2, 3, 2, 1, None])

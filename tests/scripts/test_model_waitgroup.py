@@ -14,7 +14,7 @@ from tests.scripts.machine import ComparingMachine, profile, try_out
 from tests.scripts.model_waitgroup import WaitGroupModel
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 MEMBERS = st.sampled_from(["", "", "", "a", "b", "c", "d e", "f:{}"])
 REQUESTS = st.integers(0, 9)

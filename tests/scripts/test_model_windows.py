@@ -12,7 +12,7 @@ from tests.scripts.machine import ComparingMachine, profile, try_out
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Request
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 SECOND = 1_000
 PERMITS = st.integers(1, 3)

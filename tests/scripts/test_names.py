@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     import pytest
 
     from tests.scripts.bench import Bench
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 def expect(bench: Bench, kind: Kind, name: str, **pods: str) -> bool:

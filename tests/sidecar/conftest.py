@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 @contextmanager

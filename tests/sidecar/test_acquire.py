@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.values.names import join_key
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.sidecar.running import Pod

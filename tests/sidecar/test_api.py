@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.looking import look
-from tests.servers import until
 from tests.sidecar.client import Api
 from tests.sidecar.conftest import pod_on
+from tests.support.looking import look
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.conftest import SharedServers
-    from tests.servers import Server
     from tests.sidecar.running import Pod
+    from tests.support.servers import Server
 
 
 @pytest.fixture

@@ -22,14 +22,14 @@ from konductor_sidecar import ready
 from konductor_sidecar._sync.ledger import Ledger
 from konductor_sidecar.keeper import RELEASE_TIMEOUT
 from konductor_sidecar.volume import HELD, Volume, as_grant
-from tests.servers import Stopwatch, full_of_threads, until
 from tests.sidecar.running import UID, as_first_process, children
+from tests.support.servers import Stopwatch, full_of_threads, until
 
 if TYPE_CHECKING:
     from types import FrameType
 
-    from tests.servers import Server
     from tests.sidecar.running import Pod
+    from tests.support.servers import Server
 
 TTL_SECONDS = 2
 TTL = f"{TTL_SECONDS}s"

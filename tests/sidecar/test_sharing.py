@@ -5,9 +5,9 @@ import signal
 import pytest
 
 from konductor_core.flows import guests, presence
-from tests.servers import until
 from tests.sidecar.client import Api
 from tests.sidecar.running import UID
+from tests.support.servers import until
 
 SHARED = ("--namespace", "warehouse")
 

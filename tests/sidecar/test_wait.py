@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.looking import look
-from tests.lost_signals import struck_in_a_finalizer
-from tests.servers import until
 from tests.sidecar.running import as_first_process, children
+from tests.support.looking import look
+from tests.support.lost_signals import struck_in_a_finalizer
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.sidecar.running import Pod

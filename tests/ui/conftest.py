@@ -16,9 +16,9 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import expect, sync_playwright
 
-from tests import needs
 from tests.cli.conftest import cli
 from tests.local.conftest import local, mark
+from tests.support import needs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

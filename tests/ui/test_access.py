@@ -14,9 +14,9 @@ from playwright.sync_api import expect
 
 from konductor_core.client import Konductor
 from konductor_core.storage.acl import tenant
-from tests import needs
 from tests.cli.kubectl import Kubectl
-from tests.servers import free_port
+from tests.support import needs
+from tests.support.servers import free_port
 from tests.ui.serving import serve
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from tests.cli.running import Cli
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 HOST = "konductor-redis.konductor-system.svc"
 OTHER, ANOTHER = 65533, 65534

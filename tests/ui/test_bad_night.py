@@ -3,7 +3,7 @@
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
-from tests.failed_jobs import LOGS, RERUN, failed, report
+from tests.support.failed_jobs import LOGS, RERUN, failed, report
 from tests.ui.serving import serve
 
 

@@ -8,13 +8,13 @@ import pytest
 
 from koncli.ui.feeds import Feed
 from konductor_core import Konductor
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 @pytest.fixture

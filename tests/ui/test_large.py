@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from playwright.sync_api import BrowserContext, Page
 
     from tests.cli.running import Cli
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 def commands(client: redis.Redis) -> tuple[float, int]:

@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 from playwright.sync_api import expect
 
 from konductor_core.client import Konductor
-from tests.proxy import Proxy
-from tests.servers import free_port, until
+from tests.support.proxy import Proxy
+from tests.support.servers import free_port, until
 from tests.ui import night
 from tests.ui.serving import deadlock, queue, serve
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from tests.cli.running import Cli
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 def test_a_deadlock_is_shown_on_top_until_the_command_that_the_page_offers_resolves_it(

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from konductor_core import Konductor
     from tests.cli.running import Cli
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 IMAGE: Final = "<img src=x onerror=alert(1)>"
 NAMES: Final = (

@@ -19,10 +19,10 @@ from konductor_core import Konductor
 from konductor_core.flows.scenes import Awaited, read_scene
 from konductor_core.values.identity import ObjectRef
 from tests.core.test_history import EVENTS, OBJECTS
-from tests.past import remember
-from tests.proxy import Proxy
-from tests.scenes import MINUTE, NOW, barrier, mutex
-from tests.servers import Stopwatch
+from tests.support.past import remember
+from tests.support.proxy import Proxy
+from tests.support.scenes import MINUTE, NOW, barrier, mutex
+from tests.support.servers import Stopwatch
 from tests.ui.serving import queue, serve
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from konductor_core.models import Event
     from tests.cli.running import Cli
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 @pytest.fixture

@@ -22,7 +22,7 @@ from koncli.ui.views.shares import share_of
 from konductor_core.flows.scenes import Awaited
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.scenes import NOW, barrier, lease, mutex, permits, waiter
+from tests.support.scenes import NOW, barrier, lease, mutex, permits, waiter
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 import aiohttp
 import pytest
 
-from tests.certificates import Authority
-from tests.servers import Stopwatch, free_port
+from tests.support.certificates import Authority
+from tests.support.servers import Stopwatch, free_port
 from tests.webhook.pods import pod
 from tests.webhook.serving import review
 

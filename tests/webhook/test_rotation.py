@@ -13,7 +13,7 @@ from konductor_core.certificates.material import Lifetimes, server_names
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_webhook.rotation import Certificate, Files, Shared, keep_loaded
-from tests.certificates import Authority
+from tests.support.certificates import Authority
 from tests.webhook.api import CONFIGURATIONS, Api, cluster_of
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tests.servers import Server
+from tests.support.servers import Server
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from konductor_core import AsyncKonductor
 from konductor_core.errors import NotFound
 from konductor_core.flows import scenes
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     import pytest

@@ -10,7 +10,7 @@ import pytest
 from konductor_core.flows import upkeep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli, Running

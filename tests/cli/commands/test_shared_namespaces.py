@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.cli.running import Cli
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 SHOP = "shop-7d9c5b8f64-x7k2p"
 

@@ -15,7 +15,7 @@ import pytest
 
 from koncli.execution.release import Release
 from tests.cli.running import KONCLI, PATIENCE, Running
-from tests.servers import full_of_threads, until
+from tests.support.servers import full_of_threads, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -12,14 +12,14 @@ import pytest
 
 from tests.cli.conftest import cli_on
 from tests.cli.execution.test_exec import HOLD, noted, started, witness
-from tests.servers import Stopwatch, until
+from tests.support.servers import Stopwatch, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from tests.cli.running import Cli, Running
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 TTL = 2.0
 

@@ -13,7 +13,7 @@ import pytest
 from tests.cli.conftest import cli_on
 from tests.cli.execution.test_exec import noted, started, witness
 from tests.cli.execution.test_exec_loss import alive, gone
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from tests.cli.running import Cli
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 HOLD = ("exec", "--semaphore", "a=2", "--mutex", "b", "--rwmutex", "c=read", "--lease", "d")
 HELD = ("semaphore/a", "mutex/b", "rwmutex/c", "lease/d")

@@ -10,7 +10,7 @@ import pytest
 
 from tests.cli.execution.test_exec import noted, started, witness
 from tests.cli.terminal import CTRL_C, CTRL_D, CTRL_Z, PROMPT, Shell
-from tests.servers import until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

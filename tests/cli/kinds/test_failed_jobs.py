@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.failed_jobs import LOGS, REASON, RERUN, failed, report
+from tests.support.failed_jobs import LOGS, REASON, RERUN, failed, report
 
 
 @pytest.mark.parametrize(

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.values.durations import UNATTENDED_AFTER
-from tests.looking import look
+from tests.support.looking import look
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 SPEC = """\
 apiVersion: konductor.io/v1

@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from tests.cli.running import Cli
-from tests.servers import until
+from tests.support.servers import until
 
 
 @pytest.fixture

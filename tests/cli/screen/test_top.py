@@ -17,8 +17,8 @@ from konductor_core.models import Event, SemaphoreSpec, SemaphoreStatus
 from konductor_core.models.permits import Holder, Waiter
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.cli.test_start import modules
-from tests.scenes import barrier, group, listener, mutex, permits
-from tests.servers import until
+from tests.support.scenes import barrier, group, listener, mutex, permits
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli

@@ -12,14 +12,14 @@ from konductor_core import Konductor
 from konductor_core.controller.datastore.functions import RESERVE
 from konductor_core.storage import acl
 from konductor_core.storage.library import NAME, SOURCE
-from tests.clusters import ClusterSet
 from tests.controller.stage import Stage, eventually
+from tests.support.clusters import ClusterSet
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 OTHER = "konductor_0123456789"
 

@@ -23,7 +23,7 @@ from tests.controller.emulation import pods
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import NAME, connected, label, secret
-from tests.servers import Server, free_port
+from tests.support.servers import Server, free_port
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -18,8 +18,8 @@ from tests.docs.blocks import ROOT
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
-    from tests.servers import Kind as ServerKind
-    from tests.servers import Server
+    from tests.support.servers import Kind as ServerKind
+    from tests.support.servers import Server
 
 PAGE = (ROOT / "docs/operations.md").read_text(encoding="utf-8")
 

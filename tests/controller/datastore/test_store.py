@@ -16,7 +16,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 X = ObjectRef(Kind.SEMAPHORE, "team-a", "x")
 UID = "11111111-0000-4000-8000-000000000001"

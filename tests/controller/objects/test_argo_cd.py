@@ -13,7 +13,7 @@ from tests.controller.stage import Stage, eventually
 from tests.docs.blocks import blocks
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 PAGE = "docs/recipes/argo-cd.md"
 CONFIG_MAP, *MANIFESTS = (

@@ -17,7 +17,7 @@ from tests.controller.stage import Stage, eventually
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 G, B = Kind.GATE, Kind.BARRIER
 

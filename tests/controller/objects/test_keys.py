@@ -20,7 +20,7 @@ from tests.controller.objects.test_restore import wipe
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, M = Kind.BARRIER, Kind.MUTEX
 

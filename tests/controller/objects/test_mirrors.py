@@ -13,7 +13,7 @@ from tests.controller.stage import Stage, eventually
 if TYPE_CHECKING:
     import kmock
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 

@@ -13,7 +13,7 @@ from tests.controller.stage import Stage, eventually
 if TYPE_CHECKING:
     from konductor_core.controller.controller import Controller
     from konductor_core.models import BarrierStatus
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 

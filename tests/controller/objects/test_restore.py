@@ -16,7 +16,7 @@ from tests.controller.stage import Stage, eventually
 if TYPE_CHECKING:
     import pytest
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 

@@ -10,7 +10,7 @@ from konductor_core.values.identity import Kind
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     import pytest
 
     from konductor_core.models import Status
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 def exported(status: Status, part: str) -> list[str]:

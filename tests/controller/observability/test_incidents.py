@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.controller import Controller
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B, G, M, S = Kind.BARRIER, Kind.GATE, Kind.MUTEX, Kind.SEMAPHORE
 EXTRACTED = "extract-complete"

@@ -13,7 +13,7 @@ from konductor_core.models import SPECS
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 NEEDED = {Kind.SEMAPHORE: {"permits": 1}, Kind.BARRIER: {"expected": 1}}

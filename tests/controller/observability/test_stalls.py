@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     import pytest
 
     from konductor_core.models import BarrierStatus
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B = ObjectRef(Kind.BARRIER, "etl", "b")
 MINUTE = 60_000

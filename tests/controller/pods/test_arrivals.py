@@ -19,7 +19,7 @@ from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
     from konductor_core.controller.controller import Controller
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 B = Kind.BARRIER
 ARRIVE = {B: "arrive-barrier", Kind.WAITGROUP: "done-waitgroup"}

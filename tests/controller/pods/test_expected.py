@@ -9,7 +9,7 @@ from tests.controller.emulation import pods
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 ARRIVES = {"annotations": {"konductor.io/arrive-barrier": "b"}}
 

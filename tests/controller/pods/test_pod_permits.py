@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     import pytest
 
     from konductor_core.models import SemaphoreStatus
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 GATE = "konductor.io/wait"
 

@@ -13,7 +13,7 @@ from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 ARRIVES: dict[str, Any] = {"metadata": {"annotations": {str(Annotation.ARRIVE_BARRIER): "b"}, "labels": {}}}
 

@@ -16,7 +16,7 @@ from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 S = Kind.SEMAPHORE
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from konductor_core.flows.snapshots import KeysStatus
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 GATE = "konductor.io/wait"
 

@@ -12,7 +12,7 @@ from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 GATE = "konductor.io/wait"
 LONG_AGO = "2020-01-01T00:00:00Z"

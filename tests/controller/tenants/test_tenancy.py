@@ -15,12 +15,12 @@ from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.stage import Stage, eventually
-from tests.servers import Kind as ServerKind
-from tests.servers import free_port
+from tests.support.servers import Kind as ServerKind
+from tests.support.servers import free_port
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 NAME = "konductor-connection"
 

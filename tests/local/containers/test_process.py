@@ -11,9 +11,9 @@ import pytest
 
 from koncli.local.containers import isolation
 from koncli.local.containers.process import LONGEST_LINE, Exit, Launch, Process
-from tests import needs
 from tests.local.conftest import allowed
 from tests.local.running import PATIENCE, processes, wait_until
+from tests.support import needs
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

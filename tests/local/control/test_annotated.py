@@ -11,14 +11,14 @@ import pytest
 
 from konductor_core.client import Konductor
 from tests.local.running import KONCLI, PATIENCE, bare_pod, container, job, konductor
-from tests.past import decided
+from tests.support.past import decided
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.models import Event
     from tests.local.running import Local, Manifest
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import pytest
 
     from tests.local.running import Local
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 
 def test_the_reason_is_printed_once_until_something_changes(

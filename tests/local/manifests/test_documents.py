@@ -11,9 +11,9 @@ import pytest
 
 from koncli.local.manifests.documents import Documents, read_documents
 from konductor_core.errors import InvalidInput
-from tests import needs
 from tests.local.running import container, job, konductor
 from tests.local.teams import placed
+from tests.support import needs
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
 
-    from tests.history import Event
+    from tests.support.history import Event
 
 __all__ = ["Amounts", "check_several", "check_visible"]
 

@@ -11,7 +11,7 @@ holds and who waits, and collects what breaks a promise:
 - of what is done once, a grant or another completion after it was completed, and before a reset
 - a permit handed on later than `late_ms` after the TTL of its holder, plus one claim window for each dead waiter ahead
 
-`tests/checker_clients.py` judges what clients believed, and barriers.
+`tests/support/checker_clients.py` judges what clients believed, and barriers.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from tests.history import Event
+    from tests.support.history import Event
 
 __all__ = ["Absence", "Rules", "check_permits"]
 

@@ -15,10 +15,10 @@ import pytest
 
 from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE
-from tests.certificates import Authority
-from tests.clusters import ClusterSet
-from tests.sentinels import SentinelSet
-from tests.servers import Kind, Server, free_port
+from tests.support.certificates import Authority
+from tests.support.clusters import ClusterSet
+from tests.support.sentinels import SentinelSet
+from tests.support.servers import Kind, Server, free_port
 
 if TYPE_CHECKING:
     from pathlib import Path

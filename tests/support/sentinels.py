@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 import pytest
 
-from tests.servers import Kind, Server, until
+from tests.support.servers import Kind, Server, until
 
 if TYPE_CHECKING:
     import redis

@@ -16,13 +16,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, Self
 
-from tests.servers import free_port, until
+from tests.support.servers import free_port, until
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable
 
-    from tests.servers import Server
+    from tests.support.servers import Server
 
 __all__ = ["Proxy"]
 

@@ -1,4 +1,4 @@
-"""An independent judge of wait groups, of gates, and of what is done once; `tests/checker_clients.py` judges barriers.
+"""An independent judge of wait groups, of gates, and of what is done once; `checker_clients.py` judges barriers.
 
 Beside the lines of those, clients write, with the name of the member or the number of members without one:
 
@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from tests.checker_clients import Line
-    from tests.history import Event
+    from tests.support.checker_clients import Line
+    from tests.support.history import Event
 
 __all__ = ["check_completions", "check_gate", "check_history", "check_waitgroup"]
 

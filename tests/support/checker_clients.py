@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from tests.history import Event
+    from tests.support.history import Event
 
 __all__ = ["Line", "backwards", "check_barrier", "check_beliefs"]
 

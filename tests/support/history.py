@@ -13,7 +13,7 @@ from typing import Any, Self
 
 import redis
 
-from tests.servers import until
+from tests.support.servers import until
 
 __all__ = ["Event", "PatientRecorder", "Recorder", "server_ahead_ms", "server_ms", "stream_of"]
 

@@ -7,9 +7,9 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from tests.proxy import Proxy
-from tests.sentinels import role
-from tests.servers import Kind, Server, until
+from tests.support.proxy import Proxy
+from tests.support.sentinels import role
+from tests.support.servers import Kind, Server, until
 
 if TYPE_CHECKING:
     import redis

@@ -12,7 +12,7 @@ import pytest
 from redis.cluster import RedisCluster
 from redis.crc import key_slot
 
-from tests.servers import Kind, Server, free_port, until
+from tests.support.servers import Kind, Server, free_port, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
