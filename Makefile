@@ -7,17 +7,14 @@ SHELL := /bin/sh
 unexport PYTHONDONTWRITEBYTECODE
 # How often `make faults` runs the fault suite, each time with another seed.
 RUNS ?= 1
-.PHONY: help demo test test-images test-cluster coverage test-fast test-oldest faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures lint tools verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster coverage test-fast test-oldest faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
 # What `make test PYTEST_ARGS='-k barrier'` adds to pytest's command line.
 PYTEST_ARGS ?=
-# Tests with targets of their own.
-APART := e2e faults images
+PYTEST = $(BIN)/python -m pytest -n auto --dist worksteal
 OLDEST_REDIS = $(shell sed -n 's/^dependencies = .*"redis>=\([0-9.]*\).*/\1/p' pyproject.toml)
-OF_CONNECTIONS := tests/deployments tests/library tests/core/test_connection.py tests/hostile/test_limits.py \
-  $(patsubst %,tests/races/test_%.py,async cancellation connections credentials failover_by_name interruptions proxy unresponsive)
 # What `make bench BENCH_ARGS='--quick --only handover'` adds to the benchmarks' command line.
 BENCH_ARGS ?=
 BENCH := .venv-bench
@@ -47,8 +44,14 @@ demo: $(VENV)/.local ## run the ETL pipeline of examples/ on this machine
 	$(BIN)/koncli local run examples/etl-pipeline --then 'load-data --report --target=etl-data-pvc/warehouse.db'
 	@echo 'To watch it in the browser: $(BIN)/koncli local run examples/etl-pipeline --ui'
 
-test: $(VENV)/.all ## run the tests on all cores; what a program is missing for is skipped, unless CI=true
-	$(BIN)/python -m pytest -n auto --dist worksteal $(APART:%=--ignore tests/%) $(PYTEST_ARGS)
+test: $(VENV)/.all ## run the quick tier of the tests: every rule, and each program once; it needs no other program
+	$(PYTEST) --tier quick $(PYTEST_ARGS)
+
+test-extended: $(VENV)/.all ## run the other tier; what a program is missing for is skipped, unless CI=true
+	$(PYTEST) --tier extended $(PYTEST_ARGS)
+
+test-all: $(VENV)/.all ## run both tiers
+	$(PYTEST) $(PYTEST_ARGS)
 
 test-images: $(VENV)/.all tools ## build packages, chart and images, and run the images with podman, where it is installed
 	$(BIN)/python -m pytest tests/images $(PYTEST_ARGS)
@@ -57,22 +60,19 @@ test-cluster: $(VENV)/.all tools ## build the images and run tests/e2e on a thro
 	$(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --context='$(E2E_CONTEXT)' --load='$(E2E_LOAD)' -- $(PYTEST_ARGS)
 
 test-fast: $(VENV)/.all ## run the tests that start no servers, in less than half a minute
-	$(BIN)/python -m pytest -n auto --dist worksteal -m 'not server' tests/core tests/flows tests/webhook tests/docs $(PYTEST_ARGS)
+	$(PYTEST) -m 'not server' tests/core tests/flows tests/webhook tests/docs $(PYTEST_ARGS)
 
 test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-py that Konductor allows
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest redis==$(OLDEST_REDIS)
-	PYTHONPATH=$(abspath $(VENV))/oldest $(BIN)/python -m pytest -n auto --dist worksteal $(OF_CONNECTIONS) $(PYTEST_ARGS)
+	PYTHONPATH=$(abspath $(VENV))/oldest $(PYTEST) -m connections $(PYTEST_ARGS)
 
-coverage: $(VENV)/.all ## measure how much of the code the tests run, in all of their processes
-	$(BIN)/coverage erase
-	COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml $(BIN)/coverage run -m pytest -n auto --dist worksteal $(APART:%=--ignore tests/%) $(PYTEST_ARGS)
-	$(BIN)/coverage combine --quiet
-	$(BIN)/coverage report --skip-covered
+coverage: $(VENV)/.all ## measure the branches that `make test` and `make test-all` cover, in all of their processes
+	$(BIN)/python -m tools.branches $(PYTEST) $(PYTEST_ARGS)
 
 faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
 	@for run in $$(seq $(RUNS)); do \
 	  echo "fault suite, run $$run of $(RUNS)"; \
-	  $(BIN)/python -m pytest -n auto --dist worksteal tests/faults $(PYTEST_ARGS) || exit 1; \
+	  $(PYTEST) tests/faults $(PYTEST_ARGS) || exit 1; \
 	done
 
 measure-loss: $(VENV)/.all ## measure what a failover loses with and without KONDUCTOR_MIN_REPLICAS; ROUNDS=10

@@ -1,4 +1,4 @@
-"""Shared fixtures: servers.
+"""Shared fixtures: servers and time.
 
 redis_server, valkey_server   a running deployment, empty, shared by the session; don't configure or stop these
 server                        both of them, one after the other
@@ -7,6 +7,8 @@ url, client                   the server's URL, and a connected client
 fake_server                   a new FakeServer of fakeredis for each test
 backend                       a connected client on fakeredis, Redis and Valkey, one after the other
 fresh_server                  makes servers of the test's own, to kill, pause and configure
+clock                         moves the time of this process and of `any_server`
+no_heartbeat                  waiters of this process never ask again by themselves: only a message wakes them
 
 A deployment is a server behind a unix socket, or what KONDUCTOR_TEST_DEPLOYMENT names; `topologies` has them
 all. A missing redis-server skips the test at home, and fails it where CI=true (`tests.support.needs`).
@@ -26,7 +28,10 @@ import fakeredis
 import hypothesis
 import pytest
 
-from tests.support import needs, topologies
+from konductor_core.flows import latches
+from konductor_core.values import durations
+from tests.support import needs, tiers, topologies
+from tests.support.clocks import SteppedClock
 from tests.support.clusters import ClusterSet
 from tests.support.servers import KINDS, Kind, Server, version
 
@@ -39,6 +44,23 @@ if TYPE_CHECKING:
 # How long an example takes says more about the machine than about the code.
 hypothesis.settings.register_profile("konductor", deadline=None, print_blob=True, derandomize=True)
 hypothesis.settings.load_profile("konductor")
+
+
+collect_ignore = ["e2e", "faults", "images"]
+"""Suites that run only when they are named, as their own targets of the Makefile do."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--tier", choices=tiers.TIERS, help="run one tier of the suite instead of both")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    tiers.select(config, items)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _bare_machine(pytestconfig: pytest.Config) -> None:
+    needs.is_quick_tier = pytestconfig.getoption("tier") == "quick"
 
 
 def pytest_configure() -> None:
@@ -65,18 +87,25 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker("server")
 
 
-def pytest_collection_finish() -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
     """Hide the collected tests from the garbage collector: each walk over them stops a test for tenths of a second."""
-    gc.collect()
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.set_threshold(20_000)
+        gc.enable()
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int | None:
-    """Answer `-n auto`: two workers for each core, as most tests wait more than they work.
+    """Answer `-n auto`: three workers for each core, as most tests wait more than they work.
 
     Single files and tests run without workers, which would have to start first.
     """
-    return 0 if all(".py" in each for each in config.args) else 2 * (os.cpu_count() or 1)
+    return 0 if all(".py" in each for each in config.args) else 3 * (os.cpu_count() or 1)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -131,7 +160,7 @@ def any_server(shared_servers: SharedServers) -> Server:
     return shared_servers.empty("valkey" if topologies.NAME != "tls" else "redis")
 
 
-@pytest.fixture(params=KINDS)
+@pytest.fixture(params=tiers.SERVERS)
 def server(request: pytest.FixtureRequest, shared_servers: SharedServers) -> Server:
     return shared_servers.empty(request.param)
 
@@ -153,7 +182,7 @@ def fake_server() -> fakeredis.FakeServer:
     return fakeredis.FakeServer(server_type="redis")
 
 
-@pytest.fixture(params=("fakeredis", *KINDS))
+@pytest.fixture(params=("fakeredis", *tiers.SERVERS))
 def backend(request: pytest.FixtureRequest) -> Iterator[redis.Redis]:
     if request.param == "fakeredis":
         connected = cast("redis.Redis", fakeredis.FakeRedis(server=request.getfixturevalue("fake_server")))
@@ -190,3 +219,15 @@ def fresh_server() -> Iterator[FreshServer]:
             return stack.enter_context(Server(kind, _directory(), tcp=tcp, sentinel=sentinel, options=options))
 
         yield make
+
+
+@pytest.fixture
+def clock(any_server: Server, monkeypatch: pytest.MonkeyPatch) -> Iterator[SteppedClock]:
+    with any_server.client() as connected:
+        yield SteppedClock(monkeypatch, connected)
+
+
+@pytest.fixture
+def no_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (durations, latches):
+        monkeypatch.setattr(module, "HEARTBEAT", durations.HOUR)

@@ -1,10 +1,8 @@
-"""The installed `koncli` in subprocesses: run to the end, or in the background."""
+"""`koncli` in processes: run to the end, or in the background."""
 
 from __future__ import annotations
 
-import atexit
 import json
-import os
 import shlex
 import signal
 import subprocess
@@ -13,12 +11,11 @@ import threading
 import time
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any
 
-from tests.support import needs
-from tests.support.servers import Stopwatch
+from tests.support import forks, needs
+from tests.support.servers import PATIENCE, Stopwatch
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -27,8 +24,6 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).resolve().parents[2]
 KONCLI = str(Path(sys.executable).with_name("koncli"))
-PATIENCE = 30.0
-"""Seconds after which something that should happen within moments counts as never."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +51,7 @@ class Result:
 class Running:
     """A koncli in the background; its stderr is collected line by line, so that a test can wait for one."""
 
-    def __init__(self, process: subprocess.Popen[str]) -> None:
+    def __init__(self, process: forks.Process) -> None:
         self.process = process
         self.lines: list[str] = []
         self._out: list[str] = []
@@ -95,6 +90,12 @@ class Running:
                 return True
         return False
 
+    def handles(self, signum: int) -> bool:
+        """Return whether the process has set a handler for a signal."""
+        status = Path(f"/proc/{self.process.pid}/status").read_text(encoding="ascii")
+        caught = next(line for line in status.splitlines() if line.startswith("SigCgt:"))
+        return bool(int(caught.split()[1], 16) >> (signum - 1) & 1)
+
     def end(self, signum: int | None = None) -> Result:
         """Send a signal if one is given, and wait for the end."""
         if signum is not None:
@@ -103,48 +104,6 @@ class Running:
         for reader in self._readers:
             reader.join(PATIENCE)
         return Result(code, "\n".join(self._out), "\n".join(self.lines))
-
-
-class Forks:
-    """A process that runs koncli in forks of itself, one after the other, as `role` of `forks.py`."""
-
-    def __init__(self, role: Literal["wrapper", "caller"]) -> None:
-        self._busy = threading.Lock()
-        command = [sys.executable, "-m", "tests.cli.forks", role]
-        env = {"LANG": "C.UTF-8", "PATH": os.environ["PATH"]}
-        self._process = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=env, cwd=ROOT, text=True
-        )
-
-    def close(self) -> None:
-        """End the process, which ends with its input."""
-        self._process.communicate()
-
-    def run(self, arguments: Sequence[str], env: dict[str, str], cwd: Path, stdin: bytes = b"") -> Result | None:
-        """Run koncli; None while another thread does."""
-        if not self._busy.acquire(blocking=False):
-            return None
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        order = {"arguments": arguments, "env": env, "cwd": str(cwd), "stdin": stdin.decode("latin-1")}
-        try:
-            self._process.stdin.write(json.dumps(order) + "\n")
-            self._process.stdin.flush()
-            return Result(*json.loads(self._process.stdout.readline()))
-        except BaseException:  # the next reply would be the one to this order
-            self._process.kill()
-            forks.cache_clear()
-            raise
-        finally:
-            self._busy.release()
-
-
-@cache
-def forks() -> Forks:
-    """Return the process that runs koncli for this one."""
-    made = Forks("wrapper")
-    atexit.register(made.close)
-    return made
 
 
 @dataclass
@@ -159,19 +118,7 @@ class Cli:
 
     def __call__(self, *arguments: str, stdin: str | bytes | None = None, **env: str) -> Result:
         given = stdin.encode() if isinstance(stdin, str) else stdin or b""
-        encoding = env.keys() & {"LANG", "LC_ALL", "PYTHONIOENCODING"}  # a fork has that of its parent
-        if not encoding and (result := forks().run(arguments, self.env | env, self.cwd, given)):
-            return result
-        done = subprocess.run(
-            [KONCLI, *arguments],
-            input=given,
-            capture_output=True,
-            env=self.env | env,
-            cwd=self.cwd,
-            timeout=PATIENCE,
-            check=False,
-        )
-        return Result(done.returncode, done.stdout.decode(), done.stderr.decode())
+        return Result(*forks.run([KONCLI, *arguments], self.env | env, self.cwd, PATIENCE, given))
 
     def ok(self, *arguments: str, stdin: str | bytes | None = None, **env: str) -> Result:
         """Run koncli and expect exit code 0."""
@@ -181,12 +128,9 @@ class Cli:
 
     def lines(self, lines: list[str]) -> list[Result]:
         """Run lines one after the other, called by a process of their own; messages are among what they print."""
-        caller = Forks("caller")
-        try:
-            done = [caller.run(shlex.split(line), self.env, self.cwd) for line in lines]
-        finally:
-            caller.close()
-        return [Result(each.code, each.out + each.err, "") for each in done if each]
+        commands = [[KONCLI, *shlex.split(line)] for line in lines]
+        done = forks.run_in_script(commands, self.env, self.cwd, PATIENCE + len(lines))
+        return [Result(code, output, "") for code, output in done]
 
     def shell(self, script: str) -> Result:
         """Run a line of shell with koncli on the PATH."""
@@ -203,18 +147,9 @@ class Cli:
         )
         return Result(done.returncode, done.stdout, done.stderr)
 
-    def start(self, *arguments: str, under: Sequence[str] = (), **env: str) -> Running:
+    def start(self, *arguments: str, under: Sequence[str] = (), cold: bool = False, **env: str) -> Running:
         """Start koncli in the background, `under` another program if one is given; it ends with the test."""
-        process = subprocess.Popen(
-            [*under, KONCLI, *arguments],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            env=self.env | env,
-            cwd=self.cwd,
-            text=True,
-        )
-        running = Running(process)
+        running = Running(forks.start([*under, KONCLI, *arguments], self.env | env, self.cwd, cold=cold))
         self.running.append(running)
         return running
 

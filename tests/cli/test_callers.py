@@ -72,6 +72,7 @@ def test_a_process_renews_and_ends_the_lease_of_an_ended_process(host: Cli) -> N
     assert holders(host) == []
 
 
+@pytest.mark.extended
 def test_a_lock_taken_in_a_command_substitution_is_the_scripts(host: Cli) -> None:
     """The subshell has ended, but its script works on: the trap of a script that was refused must not unlock."""
     refused = "trap 'koncli mutex unlock m' EXIT; koncli mutex lock m --timeout 0 || exit 4"
@@ -96,6 +97,7 @@ def test_a_shell_that_replaces_itself_by_koncli_unlocks_its_lock(host: Cli) -> N
     assert (done.code, "unlocked mutex/m" in done.out, done.err) == (0, True, "")
 
 
+@pytest.mark.extended
 def test_a_shell_that_replaces_itself_by_koncli_ends_its_own_read_lock_before_that_of_its_caller(host: Cli) -> None:
     done = host.shell("""
         koncli rwmutex rlock r

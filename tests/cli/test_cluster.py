@@ -86,6 +86,7 @@ def test_a_chosen_context_replaces_the_url_of_a_variable(cli: Cli, kubectl: Kube
     assert all(call.startswith("--context=prod ") for call in kubectl.calls)
 
 
+@pytest.mark.extended
 def test_each_namespace_has_its_own_user(cli: Cli, kubectl: Kubectl, redis: Server) -> None:
     with redis.client() as admin:
         for name in ("a", "b"):
@@ -184,12 +185,14 @@ def test_without_kubectl_the_error_names_it(cli: Cli, kubectl: Kubectl) -> None:
     assert result.error == "context dev: kubectl cannot be run: No such file or directory"
 
 
+@pytest.mark.extended
 def test_a_login_that_takes_longer_than_the_timeout_is_shown_and_waited_for(cli: Cli, kubectl: Kubectl) -> None:
     kubectl.write("login", "enter the code ABCD\n")
     kubectl.write("login-takes", "1.2")
     assert cli.ok("get", "barriers", KONDUCTOR_CONNECT_TIMEOUT="500ms").err.startswith("enter the code ABCD\n")
 
 
+@pytest.mark.extended
 def test_tls_verifies_the_host_of_the_url_and_not_the_forwards(
     kubectl: Kubectl, fresh_server: FreshServer, tmp_path: Path
 ) -> None:
@@ -234,6 +237,7 @@ def test_a_wait_continues_after_its_forward_has_ended_or_leads_nowhere(fault: st
     assert waiting.end().code == 0
 
 
+@pytest.mark.extended
 def test_a_wait_may_begin_while_the_pod_restarts(cli: Cli, kubectl: Kubectl) -> None:
     cli.k.barrier("b").define(expected=1)
     kubectl.write(
@@ -271,6 +275,7 @@ def test_koncli_within_exec_stays_in_the_cluster_where_exec_began(cli: Cli, kube
     assert cli.k.barrier("b").status().arrived == 1
 
 
+@pytest.mark.extended
 def test_servers_that_a_cluster_names_by_address_are_found_as_pods(
     kubectl: Kubectl, fresh_server: FreshServer, tmp_path: Path
 ) -> None:
@@ -296,6 +301,7 @@ def test_servers_that_a_cluster_names_by_address_are_found_as_pods(
         assert "context dev, through kubectl port-forward) answers" in cli("doctor").out
 
 
+@pytest.mark.extended
 def test_the_master_that_sentinels_name_by_address_is_found_as_a_pod(kubectl: Kubectl, tmp_path: Path) -> None:
     (folder := tmp_path / "servers").mkdir()
     with SentinelSet("valkey", folder, replicas=0) as servers:
@@ -331,6 +337,7 @@ def test_completion_looks_in_the_namespace_and_context_of_the_line(cli: Cli, kub
     assert (completed.out, completed.err) == ("there\n:4\n", "")
 
 
+@pytest.mark.extended
 def test_a_chosen_context_also_holds_within_exec(cli: Cli, kubectl: Kubectl) -> None:
     (cli.cwd / "config.toml").write_text('redis-url = "redis://127.0.0.1:1"\n')
     kubectl.secret("etl", URL, context="prod")
@@ -341,6 +348,7 @@ def test_a_chosen_context_also_holds_within_exec(cli: Cli, kubectl: Kubectl) -> 
     assert cli.k.barrier("b").status().arrived == 1
 
 
+@pytest.mark.extended
 def test_a_rehearsal_asks_no_cluster(cli: Cli, kubectl: Kubectl) -> None:
     arrive = "koncli barrier create b --expected 1 && koncli barrier arrive b"
     container = {"name": "main", "image": "x", "command": ["sh", "-c", arrive]}

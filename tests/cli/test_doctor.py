@@ -16,6 +16,7 @@ from konductor_core.storage.library import NAME, SOURCE
 from tests.cli.conftest import cli_on
 from tests.support.clusters import ClusterSet
 from tests.support.sentinels import SentinelSet
+from tests.support.tiers import SERVERS
 from tests.support.topologies import TenantServer
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ def verdicts(checks: dict[str, Any], *names: str) -> list[str]:
     return [checks[name]["verdict"] for name in names]
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_a_server_that_is_as_it_should_be_is_fine(fresh_server: FreshServer, tmp_path: Path, kind: Any) -> None:
     server = fresh_server(kind, options=LASTING)
     result, checks = examined(server.url, tmp_path)
@@ -98,7 +99,7 @@ def test_a_server_out_of_memory_fails(fresh_server: FreshServer, tmp_path: Path)
     assert "raise maxmemory" in checks["memory"]["remedy"]
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_a_replica_is_no_place_for_konductor(fresh_server: FreshServer, tmp_path: Path, kind: Any) -> None:
     server = fresh_server(kind)
     with server.client() as client:
@@ -148,7 +149,7 @@ def test_a_wrong_password_is_named_and_not_shown(fresh_server: FreshServer, tmp_
     assert "wants a password" in checks["connection"]["message"]
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_a_confined_user_may_do_all_there_is_to_do_and_see_less(
     tmp_path: Path, kind: Any, fresh_server: FreshServer
 ) -> None:
@@ -174,7 +175,7 @@ def with_user(server: Server, *rules: str) -> str:
     return f"unix://team:team@{server.socket}"
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_each_missing_command_is_named(fresh_server: FreshServer, tmp_path: Path, kind: Any) -> None:
     url = with_user(fresh_server(kind), *acl.tenant("etl"), "-zadd", "-hset")
     result, checks = examined(url, tmp_path)
@@ -204,7 +205,7 @@ def test_a_command_that_the_server_hides_fails_only_if_it_is_needed(
     assert all(hidden in message.upper() for message in failures)
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_a_user_without_the_channel_works_slowly(fresh_server: FreshServer, tmp_path: Path, kind: Any) -> None:
     url = with_user(fresh_server(kind), *acl.tenant("etl"), "resetchannels")
     result, checks = examined(url, tmp_path)

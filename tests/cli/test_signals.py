@@ -60,6 +60,7 @@ def test_a_waiter_that_is_ended_leaves_the_queue_at_once(cli: Cli, signum: int, 
 
 
 @pytest.mark.parametrize("command", ["exec --semaphore s", "once run o"])
+@pytest.mark.extended
 def test_a_signal_between_the_grant_and_the_command_leaves_nothing_held(cli: Cli, command: str) -> None:
     cli.k.semaphore("s").define(1)
     cli.k.once("o").define()
@@ -89,15 +90,13 @@ def test_a_wait_for_an_absent_redis_ends_at_once_too(cli: Cli) -> None:
 
 
 def test_an_interrupt_in_the_first_moments_is_as_quiet_as_a_later_one(cli: Cli) -> None:
-    for delay in (0.02, 0.05, 0.1, 0.15):
-        early = cli.start("barrier", "wait", "b")
+    for delay in (0, 0.03, 0.08, 0.13):
+        early = cli.start("barrier", "wait", "b", cold=True)
+        # Before koncli's first line Python decides, and it may drop the signal.
+        until(lambda: early.handles(signal.SIGTERM), "koncli has begun", interval=0.001)  # noqa: B023 - used at once
         early.over(delay)
         ended = early.end(signal.SIGINT)
-        # Before koncli's first line it is Python that ends: by the signal itself, or while it makes itself ready.
-        if ended.err.startswith("Fatal Python error: init_"):
-            continue
-        assert ended.code in {130, -signal.SIGINT}
-        assert ended.code != 130 or ended.err.splitlines()[-1:] == ["interrupted"], ended
+        assert (ended.code, ended.err.splitlines()[-1:]) == (130, ["interrupted"]), ended
 
 
 @pytest.mark.parametrize("signum,code,word", ENDS)

@@ -8,14 +8,18 @@ import os
 
 import pytest
 
+from tests.support.clocks import SkippingLoop
+
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
-    """Run a test that is a coroutine function."""
+    """Run a test that is a coroutine function. The marker `skipping_loop` gives it a `SkippingLoop`."""
     if not inspect.iscoroutinefunction(pyfuncitem.obj):
         return None
     arguments = {name: pyfuncitem.funcargs[name] for name in pyfuncitem._fixtureinfo.argnames}
-    asyncio.run(pyfuncitem.obj(**arguments))
+    new_loop = SkippingLoop if pyfuncitem.get_closest_marker("skipping_loop") else None
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        runner.run(pyfuncitem.obj(**arguments))
     return True
 
 

@@ -7,9 +7,8 @@ import json
 import os
 import subprocess
 import sys
-import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import aiohttp
 
@@ -17,7 +16,7 @@ from tests.controller.stage import Stage, eventually
 from tests.support.servers import free_port
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
+    from collections.abc import AsyncIterator, Sequence
 
 __all__ = ["PROGRAM", "Process", "cpu_seconds", "process", "resident_mb", "running"]
 
@@ -25,16 +24,21 @@ PROGRAM: Final = str(Path(sys.executable).parent / "konductor-controller")
 
 
 class Process:
-    """A running controller. `arguments` are additional options."""
+    """A running controller. `arguments` are additional options, and `program` is the command that takes them."""
 
-    def __init__(self, kubeconfig: str, redis_url: str, directory: Path, *arguments: str) -> None:
+    def __init__(
+        self, kubeconfig: str, redis_url: str, directory: Path, *arguments: str, program: Sequence[str] = (PROGRAM,)
+    ) -> None:
         self.port = free_port()
         self.log = directory / "log"
         options = ["--kubeconfig", kubeconfig, "--redis-url", redis_url, "-n", "konductor-system"]
         clean = {name: value for name, value in os.environ.items() if not name.startswith("KONDUCTOR_")}
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(
-                [PROGRAM, *options, "--listen", f"127.0.0.1:{self.port}", *arguments], stderr=log, stdout=log, env=clean
+                [*program, *options, "--listen", f"127.0.0.1:{self.port}", *arguments],
+                stderr=log,
+                stdout=log,
+                env=clean,
             )
 
     async def get(self, path: str) -> tuple[int, str]:
@@ -55,11 +59,10 @@ class Process:
     async def is_ready(self) -> bool:
         return (await self.get("/readyz"))[0] == 200
 
-    async def ended(self) -> float:
-        """Wait for its end and return the seconds that it took."""
-        began = time.monotonic()
-        await eventually(lambda: self.process.poll() is not None, "it has ended", 30)
-        return time.monotonic() - began
+    async def ended(self) -> int:
+        """Wait for its end and return its exit code."""
+        await eventually(lambda: self.process.poll() is not None, "it has ended")
+        return self.process.returncode
 
     def lines(self) -> list[str]:
         return self.log.read_text().splitlines()
@@ -89,18 +92,20 @@ def _kubeconfig(server: str) -> dict[str, object]:
 
 
 @contextlib.asynccontextmanager
-async def process(stage: Stage, directory: Path, *arguments: str) -> AsyncIterator[Process]:
+async def process(stage: Stage, directory: Path, *arguments: str, **options: Any) -> AsyncIterator[Process]:
     """Run a controller on the API and the Redis of a stage."""
     kubeconfig = directory / "kubeconfig"
     kubeconfig.write_text(json.dumps(_kubeconfig(f"http://127.0.0.1:{stage.port}")))
-    async with running(str(kubeconfig), stage.redis_url, directory, *arguments) as started:
+    async with running(str(kubeconfig), stage.redis_url, directory, *arguments, **options) as started:
         yield started
 
 
 @contextlib.asynccontextmanager
-async def running(kubeconfig: str, redis_url: str, directory: Path, *arguments: str) -> AsyncIterator[Process]:
+async def running(
+    kubeconfig: str, redis_url: str, directory: Path, *arguments: str, **options: Any
+) -> AsyncIterator[Process]:
     """Run a controller on the cluster of a kubeconfig."""
-    started = Process(kubeconfig, redis_url, directory, *arguments)
+    started = Process(kubeconfig, redis_url, directory, *arguments, **options)
     try:
         yield started
     finally:

@@ -17,26 +17,12 @@ from konductor_core.controller.settings import ControllerSettings
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, Api
-from tests.support.servers import Stopwatch, free_port
+from tests.support.servers import eventually, free_port
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable
+    from collections.abc import AsyncIterator, Iterator
 
-__all__ = ["Stage", "eventually"]
-
-
-async def eventually(condition: Callable[[], object], what: str, seconds: float = 30.0) -> None:
-    """Wait until `condition` is true. After `seconds` of own time raise an `AssertionError` that names `what`."""
-    watch = Stopwatch()
-    while True:
-        found = condition()
-        if asyncio.iscoroutine(found):
-            found = await found
-        if found:
-            return
-        if watch.seconds > seconds:
-            raise AssertionError(f"not within {seconds:g} s: {what}")
-        await asyncio.sleep(0.01)
+__all__ = ["Stage", "eventually", "paced"]
 
 
 class _Abrupt(aiohttp.test_utils.RawTestServer):
@@ -123,3 +109,16 @@ class Stage:
             lambda: wanted.items() <= self.api.status(kind, name).items(),
             f"{name} shows {wanted}: {self.api.status(kind, name)}",
         )
+
+
+@contextlib.contextmanager
+def paced(stage: Stage, controller: Controller, name: str) -> Iterator[None]:
+    """Assert that a status gets at most one patch for each turn that the work queue allows during the block.
+
+    A slower machine has more turns, so its speed decides nothing. `benchmarks/controller.py` counts the patches.
+    """
+    loop = asyncio.get_running_loop()
+    before, began = stage.api.patches(name), loop.time()
+    yield
+    turns = 2 + (loop.time() - began) / controller.queue._spacing  # one may be under way, and one begins at once
+    assert stage.api.patches(name) - before <= turns

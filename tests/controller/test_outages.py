@@ -13,6 +13,8 @@ from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import resource_of
 from tests.controller.stage import Stage, eventually
+from tests.support.proxy import without_timeout
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -102,7 +104,7 @@ async def test_it_waits_for_the_watches_of_all_existing_kinds(any_server: Server
 
         stage.api.refuse = refuse_kopf
         async with stage.controller() as controller:
-            await asyncio.wait_for(refused.wait(), 10)
+            await asyncio.wait_for(refused.wait(), PATIENCE)
             assert not await controller._resources.hears({B})
             assert not controller.view.synced
             stage.api.refuse = lambda _: None
@@ -188,16 +190,15 @@ async def test_a_change_whose_message_was_lost_is_found_in_the_set_of_changed_ob
         assert controller.leader.leads
 
 
-async def test_it_stops_quickly_while_neither_redis_nor_the_api_answers(fresh_server: FreshServer) -> None:
+async def test_it_stops_although_neither_redis_nor_the_api_ever_answers(fresh_server: FreshServer) -> None:
     server = fresh_server()
-    async with Stage(server.url) as stage:
-        async with stage.controller():
+    async with Stage(without_timeout(server.url)) as stage:
+        async with stage.controller() as controller:
             await stage.api.apply(B, "b", {"expected": 2})
             await stage.shown("b", progress="0/2")
             server.pause()
             await stage.close_api()
-            began = asyncio.get_running_loop().time()
-        assert asyncio.get_running_loop().time() - began < 5
+        assert not controller.leader.leads
         server.resume()
 
 

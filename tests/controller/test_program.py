@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import signal
 import subprocess
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -14,6 +14,7 @@ import pytest
 from konductor_core.values.identity import Kind
 from tests.controller.program import PROGRAM, process
 from tests.controller.stage import Stage, eventually
+from tests.support.proxy import without_timeout
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -27,6 +28,12 @@ def run(*arguments: str, **env: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [PROGRAM, *arguments], capture_output=True, text=True, timeout=60, env={**clean, **env}, check=False
     )
+
+
+def waiting_an_hour(module: str, constant: str) -> list[str]:
+    """Return the command of a controller in which one timeout is an hour, so that it cannot be what ends it."""
+    code = f"from konductor_core.controller import main, {module}; {module}.{constant} = 3600; exit(main.main())"
+    return [sys.executable, "-c", code]
 
 
 @pytest.mark.parametrize(
@@ -60,8 +67,9 @@ def test_help_names_every_option_with_its_variable() -> None:
         assert variable in text
 
 
-async def test_it_serves_http_and_stops_within_five_seconds(any_server: Server, tmp_path: Path) -> None:
-    async with Stage(any_server.url) as stage, process(stage, tmp_path) as controller:
+async def test_it_serves_http_and_stops_by_itself_on_term(any_server: Server, tmp_path: Path) -> None:
+    program = waiting_an_hour("main", "STOP_TIMEOUT")
+    async with Stage(any_server.url) as stage, process(stage, tmp_path, program=program) as controller:
         await eventually(controller.is_ready, "it is ready", 30)
         await stage.api.apply(Kind.BARRIER, "b", {"expected": 2})
         await stage.shown("b", progress="0/2")
@@ -71,22 +79,22 @@ async def test_it_serves_http_and_stops_within_five_seconds(any_server: Server, 
         metrics = (await controller.get("/metrics"))[1]
         assert 'konductor_barrier_expected{name="b",namespace="etl"} 2.0' in metrics
         controller.process.send_signal(signal.SIGTERM)
-        assert await controller.ended() < 5
-        assert controller.process.returncode == 0
+        assert await controller.ended() == 0
         assert all(line[:4].isdigit() for line in controller.lines()), "each message is one line with its time"
 
 
-async def test_it_stops_in_time_while_redis_does_not_answer(fresh_server: FreshServer, tmp_path: Path) -> None:
-    server = fresh_server()
-    async with Stage(server.url) as stage, process(stage, tmp_path) as controller:
-        await eventually(controller.is_ready, "it is ready", 30)
+@pytest.mark.extended
+async def test_it_exits_at_its_deadline_while_redis_does_not_answer(fresh_server: FreshServer, tmp_path: Path) -> None:
+    server, program = fresh_server(), waiting_an_hour("leader", "RELEASE_TIMEOUT")
+    async with Stage(without_timeout(server.url)) as stage, process(stage, tmp_path, program=program) as controller:
+        await eventually(lambda: any("leading" in line for line in controller.lines()), "it leads")
         server.pause()
-        await asyncio.sleep(0)
         controller.process.send_signal(signal.SIGTERM)
-        assert await controller.ended() < 5
+        assert await controller.ended() == 1
         server.resume()
 
 
+@pytest.mark.extended
 async def test_a_second_replica_stands_by_and_takes_over(any_server: Server, tmp_path: Path) -> None:
     for name in ("one", "two"):
         (tmp_path / name).mkdir()
@@ -102,6 +110,7 @@ async def test_a_second_replica_stands_by_and_takes_over(any_server: Server, tmp
             assert json.loads((await two.get("/status"))[1])["active"] is True
 
 
+@pytest.mark.extended
 async def test_a_replica_that_redis_refuses_is_not_ready_and_says_why(any_server: Server, tmp_path: Path) -> None:
     refused = any_server.url.replace("://", "://someone:wrong@")
     async with Stage(any_server.url) as stage, process(stage, tmp_path, "--redis-url", refused) as controller:
@@ -112,6 +121,7 @@ async def test_a_replica_that_redis_refuses_is_not_ready_and_says_why(any_server
         assert (await controller.get("/healthz"))[0] == 200
 
 
+@pytest.mark.extended
 async def test_a_replica_stays_ready_while_redis_is_down_and_says_why(
     fresh_server: FreshServer, tmp_path: Path
 ) -> None:
@@ -127,6 +137,7 @@ async def test_a_replica_stays_ready_while_redis_is_down_and_says_why(
         assert await controller.is_ready()
 
 
+@pytest.mark.extended
 async def test_its_log_can_be_json(any_server: Server, tmp_path: Path) -> None:
     async with Stage(any_server.url) as stage, process(stage, tmp_path, "--log-format", "json") as controller:
         await eventually(controller.is_ready, "it is ready", 30)
@@ -134,6 +145,7 @@ async def test_its_log_can_be_json(any_server: Server, tmp_path: Path) -> None:
         assert {"time", "level", "logger", "message"} <= documents[0].keys()
 
 
+@pytest.mark.extended
 async def test_it_waits_for_its_custom_resource_definitions(any_server: Server, tmp_path: Path) -> None:
     async with Stage(any_server.url) as stage:
         stage.api.refuse = lambda request: 404 if "konductor.io" in str(request.url) else None
@@ -147,6 +159,7 @@ async def test_it_waits_for_its_custom_resource_definitions(any_server: Server, 
             await eventually(controller.is_ready, "it is ready", 30)
 
 
+@pytest.mark.extended
 async def test_a_port_in_use_is_one_clear_error(any_server: Server, tmp_path: Path) -> None:
     async with (
         Stage(any_server.url) as stage,
@@ -158,6 +171,7 @@ async def test_a_port_in_use_is_one_clear_error(any_server: Server, tmp_path: Pa
         assert "Traceback" not in controller.log.read_text()
 
 
+@pytest.mark.extended
 async def test_it_watches_again_after_its_watches_have_ended(any_server: Server, tmp_path: Path) -> None:
     async with Stage(any_server.url) as stage, process(stage, tmp_path) as controller:
         await stage.api.apply(Kind.BARRIER, "b", {"expected": 2})

@@ -1,4 +1,4 @@
-"""The work queue: due times, backoff, retries."""
+"""The work queue: due times, backoff, retries. Time passes only while the event loop would sleep."""
 
 from __future__ import annotations
 
@@ -7,13 +7,15 @@ import itertools
 import logging
 from typing import TYPE_CHECKING, Any, Self
 
+import pytest
+
 from konductor_core.controller.work_queue import WorkQueue
 from tests.controller.stage import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    import pytest
+pytestmark = pytest.mark.skipping_loop
 
 
 class Desk:
@@ -49,33 +51,11 @@ async def test_an_idle_key_is_worked_on_at_once_and_again_after_its_backoff() ->
         for _ in range(100):
             desk.queue.add("a")
         first, second = await desk.times(2)
-        assert first - began < 2.0 <= second - first
+        assert (first - began, second - first) == pytest.approx((0.0, 2.0))
         assert "a" not in desk.queue
 
 
-class SkippingLoop(asyncio.SelectorEventLoop):
-    """An event loop whose time passes only while it would sleep, so that a busy machine changes no duration."""
-
-    def __init__(self):
-        super().__init__()
-        self._now, select = 0.0, self._selector.select
-
-        def skip(timeout):
-            self._now += timeout or 0.0
-            return select(0)
-
-        self._selector.select = skip
-
-    def time(self):
-        return self._now
-
-
-def test_the_backoff_grows_during_a_burst():
-    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
-        runner.run(burst())
-
-
-async def burst():
+async def test_the_backoff_grows_during_a_burst():
     async with Desk(spacing=0.05, longest_spacing=0.2) as desk:
         while len(desk.done) < 6:
             desk.queue.add("a")
@@ -84,6 +64,14 @@ async def burst():
         gaps = [later - earlier for earlier, later in itertools.pairwise(times)]
         assert gaps[0] < 0.1
         assert all(0.2 <= round(gap, 6) < 0.3 for gap in gaps[2:])
+
+
+async def test_a_burst_costs_fewer_than_two_calls_a_second():
+    async with Desk() as desk:
+        for _ in range(1_000):
+            desk.queue.add("a")
+            await asyncio.sleep(0.01)
+        assert 10 < len(desk.done) < 20
 
 
 async def test_keys_do_not_wait_for_each_other() -> None:
@@ -142,7 +130,7 @@ async def test_a_key_is_due_again_after_the_returned_delay() -> None:
     async with Desk(work, spacing=0.01) as desk:
         desk.queue.add("a")
         first, second = await desk.times(2)
-        assert 0.15 <= second - first < 0.25
+        assert second - first == pytest.approx(0.15)
 
 
 async def test_the_earlier_of_two_delays_counts() -> None:
@@ -165,7 +153,7 @@ async def test_a_failing_key_is_retried_and_delays_no_others(caplog: pytest.LogC
         desk.queue.add("good")
         times = await desk.times(4)
         assert [key for _, key in desk.done].count("bad") == 3
-        assert times[-1] - times[0] >= 1.4  # after 0.5 s, and then 1 s
+        assert times[-1] - times[0] == pytest.approx(1.5)  # after 0.5 s, and then 1 s
     assert [record.exc_info is not None for record in caplog.records] == [True]
 
 
@@ -243,7 +231,7 @@ async def test_neither_the_time_without_a_run_nor_the_last_look_at_a_key_counts_
     assert desk.queue.stalled() == 0.0
     async with desk:
         await begun.wait()
-        assert desk.queue.stalled() < 0.1
+        assert desk.queue.stalled() == 0.0
         held.set()
         await desk.times(2)
         await asyncio.sleep(0.2)
@@ -251,5 +239,5 @@ async def test_neither_the_time_without_a_run_nor_the_last_look_at_a_key_counts_
         held.clear()
         desk.queue.add("slow")
         await begun.wait()
-        assert desk.queue.stalled() < 0.1
+        assert desk.queue.stalled() == 0.0
         held.set()

@@ -13,6 +13,7 @@ import pytest
 from konductor_core.settings import callers
 from tests.support import needs
 from tests.support.servers import until
+from tests.support.tiers import extended
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -21,7 +22,7 @@ PRINT_CALLER = "import os; from konductor_core.settings import callers; print(ca
 WHEN_LEFT_BEHIND = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): pass\n"
 
 
-@pytest.fixture(params=["proc", "ps"])
+@pytest.fixture(params=["proc", extended("ps")])
 def system(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Look at processes by /proc, or as where there is none."""
     if request.param == "proc" and not Path("/proc/self/stat").exists():

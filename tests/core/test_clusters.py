@@ -74,6 +74,7 @@ def test_without_a_way_to_a_cluster_it_says_what_is_missing(machine):
         assert remedy in done.stderr
 
 
+@pytest.mark.extended
 def test_the_tests_get_the_named_context_and_no_other(machine, tmp_path):
     (tmp_path / "kubectl").symlink_to(needs.program("kubectl"))
     done, _ = machine("tools.cluster", "--context=test", *probe(tmp_path))

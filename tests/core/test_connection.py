@@ -21,6 +21,8 @@ from tests.support.certificates import Authority
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.connections
+
 
 def test_a_reply_that_comes_after_a_timeout_can_still_be_read(tmp_path: Path) -> None:
     path = str(tmp_path / "redis.sock")

@@ -34,6 +34,7 @@ def test_plain_scalars_have_the_types_of_kubectl() -> None:
     assert [repr(value) for value in read] == [repr(value) for value in PLAIN.values()]
 
 
+@pytest.mark.extended
 def test_kubectl_reads_what_it_is_said_to_read(tmp_path: Path) -> None:
     path = tmp_path / "manifest.yaml"
     values = "".join(f"- {plain}\n" for plain in PLAIN)

@@ -24,8 +24,8 @@ HEAVY = [
 
 
 def imported(statement: str) -> set[str]:
-    """Return the modules that a new Python has after `statement`."""
-    script = f"{statement}\nimport sys\nprint(*sys.modules)"
+    """Return the modules that `statement` imports in a new Python."""
+    script = f"import sys\nbefore = set(sys.modules)\n{statement}\nprint(*set(sys.modules) - before)"
     return set(
         subprocess.run([sys.executable, "-c", script], check=True, capture_output=True, text=True).stdout.split()
     )

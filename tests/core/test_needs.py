@@ -7,6 +7,18 @@ import pytest
 from tests.support import needs
 
 
+@pytest.fixture(autouse=True)
+def _extended_tier(monkeypatch):
+    monkeypatch.setattr(needs, "is_quick_tier", False)
+
+
+def test_a_quick_test_may_not_need_what_a_bare_machine_lacks(monkeypatch):
+    monkeypatch.setattr(needs, "is_quick_tier", True)
+    assert needs.program("git")
+    with pytest.raises(AssertionError, match=r"needs jq takes @pytest\.mark\.extended"):
+        needs.program("jq")
+
+
 def test_a_missing_program_skips_at_home(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("CI", raising=False)
     with pytest.raises(pytest.skip.Exception, match=r"^needs absent-program \(apt-get install absent-program\)$"):

@@ -18,6 +18,9 @@ from tools.release import _address
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+pytestmark = pytest.mark.extended
+
+
 ROOT = Path(__file__).resolve().parents[2]
 CHANGES = "# Changelog\n\n## [Unreleased]\n\n### Added\n\n- A bell.\n\n## [0.0.9] - 2026-01-31\n\n- A whistle.\n"
 

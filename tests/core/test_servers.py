@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 import redis
 
-from tests.support.servers import KINDS, Kind, free_port, until
+from tests.support.servers import Kind, free_port, until
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
@@ -28,7 +29,7 @@ def test_a_url_of_the_server_connects(url: str) -> None:
         assert client.ping()
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", SERVERS)
 def test_a_fresh_server_can_be_killed_and_started_again(fresh_server: FreshServer, kind: Kind) -> None:
     server = fresh_server(kind, tcp=True, options={"appendonly": "yes", "appendfsync": "always"})
     with redis.Redis.from_url(server.tcp_url) as client:

@@ -58,6 +58,7 @@ def test_the_authority_for_others_is_the_one_that_is_trusted_here(tmp_path: Path
         authority(Settings.load(None, {**SECURE, "KONDUCTOR_REDIS_CA_FILE": "/none"}))
 
 
+@pytest.mark.extended
 def test_a_server_is_verified_against_the_name_in_the_url(tmp_path: Path) -> None:
     """Behind a tunnel or a forwarded port the host of the URL is not the one in the certificate."""
     server = TlsServer("redis", Path(tempfile.mkdtemp(prefix="konductor-")))

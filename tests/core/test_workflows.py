@@ -35,6 +35,7 @@ def jobs(name: str) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.extended
 def test_actionlint_finds_no_mistake() -> None:
     program = needs.program("actionlint")
     done = subprocess.run([program, *WORKFLOWS.values()], cwd=ROOT, capture_output=True, text=True, check=False)

@@ -195,6 +195,7 @@ INCIDENTS: list[tuple[Callable[[Timeline], None], int, set[str]]] = [
 @pytest.mark.parametrize(
     "happen, within, alerts", INCIDENTS, ids=[min(alerts).replace(" ", "-") for _, _, alerts in INCIDENTS]
 )
+@pytest.mark.extended
 def test_an_incident_fires_its_own_alert_in_time_and_no_other(
     happen: Callable[[Timeline], None], within: int, alerts: set[str], tmp_path: Path
 ) -> None:
@@ -205,6 +206,7 @@ def test_an_incident_fires_its_own_alert_in_time_and_no_other(
     check(tmp_path, time, {BEFORE - 1: (), BEFORE + within: alerts})
 
 
+@pytest.mark.extended
 def test_every_alert_has_an_incident() -> None:
     (group,) = named(render("everything"), "PrometheusRule", "konductor")["spec"]["groups"]
     assert {rule["alert"] for rule in group["rules"]} == {
@@ -212,6 +214,7 @@ def test_every_alert_has_an_incident() -> None:
     }
 
 
+@pytest.mark.extended
 def test_hours_of_ordinary_work_are_silent(tmp_path: Path) -> None:
     """Arrivals every 50 minutes, grants every 20, a standby that waits for ever, a failover, and short faults."""
     time = Timeline()

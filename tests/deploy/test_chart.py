@@ -29,6 +29,9 @@ if TYPE_CHECKING:
 
     from tests.deploy.rendering import Document
 
+pytestmark = pytest.mark.extended
+
+
 TEXT = (CHART / "values.yaml").read_text(encoding="utf-8")
 
 

@@ -22,6 +22,9 @@ from tools.deploy import NAMESPACE
 if TYPE_CHECKING:
     from tests.deploy.rendering import Document
 
+pytestmark = pytest.mark.extended
+
+
 WITH_SCHEMAS_OF_THEIR_OWN = {"ServiceMonitor", "PrometheusRule"}
 """Kinds of the Prometheus operator."""
 MADE_BY_OTHERS = {

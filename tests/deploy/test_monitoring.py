@@ -42,6 +42,7 @@ def used(query: str) -> set[str]:
 QUERIES = [query for panel in PANELS for query in panel.queries.values()]
 
 
+@pytest.mark.extended
 def test_every_alert_is_a_query_over_metrics_that_exist() -> None:
     for alert in alerts():
         promql_parser.parse(alert["expr"])
@@ -54,6 +55,7 @@ def test_every_query_of_the_dashboard_is_over_metrics_that_exist(query: str) -> 
     assert used(query) <= exported()
 
 
+@pytest.mark.extended
 def test_every_alert_says_how_grave_it_is_what_it_means_and_has_a_section_about_what_to_do() -> None:
     for alert in alerts():
         assert alert["labels"]["severity"] in {"critical", "warning", "info"}
@@ -89,6 +91,7 @@ def test_panels_neither_overlap_nor_leave_the_page() -> None:
         taken |= cells
 
 
+@pytest.mark.extended
 def test_prometheus_reads_every_replica_of_both_programs() -> None:
     documents = render("everything")
     monitor = named(documents, "ServiceMonitor", "konductor")["spec"]
@@ -101,6 +104,7 @@ def test_prometheus_reads_every_replica_of_both_programs() -> None:
         assert {each["port"] for each in monitor["endpoints"]} <= {each["name"] for each in service["spec"]["ports"]}
 
 
+@pytest.mark.extended
 def test_without_the_webhook_nobody_is_alarmed_about_it() -> None:
     rules = named(render("everything", "webhook.enabled=false"), "PrometheusRule", "konductor")["spec"]["groups"]
     assert not [rule for group in rules for rule in group["rules"] if "webhook" in rule["expr"]]

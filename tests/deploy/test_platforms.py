@@ -6,6 +6,8 @@ from konductor_core.settings.redis_url import parse_redis_url
 from tests.deploy.rendering import CHART, containers, documents, named, pods, render
 from tools.deploy import template
 
+pytestmark = pytest.mark.extended
+
 
 def variables(rendered, name):
     return {each["name"]: each.get("value") for each in pods(rendered)[name]["spec"]["containers"][0]["env"]}

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
 import konductor_webhook.cluster
 from konductor_core.controller.watches import access
 from konductor_core.kube_client import Rule
@@ -16,6 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.deploy.rendering import Document
+
+pytestmark = pytest.mark.extended
 
 
 def granted(documents: tuple[Document, ...], account: str) -> Iterator[tuple[Rule, str, str]]:

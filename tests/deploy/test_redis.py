@@ -129,6 +129,7 @@ def test_it_keeps_what_it_holds_and_its_users_when_the_pod_and_the_password_are_
         client.ping()
 
 
+@pytest.mark.extended
 def test_the_tests_run_the_major_version_of_the_charts_valkey():
     (image,) = {each["image"] for each in containers(pods(render())["konductor-redis"])}
     assert image.partition("valkey/valkey:")[2].split(".")[0] == version("valkey").split(".")[0]

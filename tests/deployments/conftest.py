@@ -14,10 +14,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import pytest
 
 from tests.support.clusters import ClusterSet
-from tests.support.servers import KINDS, Kind
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+
+    from tests.support.servers import Kind
 
 Made = TypeVar("Made")
 
@@ -39,7 +41,7 @@ def made() -> Iterator[Callable[..., Any]]:
         yield make
 
 
-@pytest.fixture(scope="module", params=KINDS)
+@pytest.fixture(scope="module", params=SERVERS)
 def cluster(request: pytest.FixtureRequest) -> Iterator[ClusterSet]:
     with ClusterSet(request.param, directory()) as running:
         yield running

@@ -7,14 +7,18 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.deployments.tour import tour, tour_async
-from tests.support.servers import KINDS, Kind
+from tests.support.tiers import SERVERS
 from tests.support.topologies import DEPLOYMENTS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from tests.support.servers import Kind
 
-@pytest.mark.parametrize("kind", KINDS)
+pytestmark = pytest.mark.connections
+
+
+@pytest.mark.parametrize("kind", SERVERS)
 @pytest.mark.parametrize("name", DEPLOYMENTS)
 def test_every_verb_works(name: str, kind: Kind, made: Callable[..., Any]) -> None:
     deployment = made(DEPLOYMENTS[name], kind)

@@ -15,6 +15,8 @@ from tests.support.sentinels import SERVICE, SentinelSet
 from tests.support.servers import free_port, until
 from tests.support.topologies import PASSWORD, TcpServer, TenantServer, TlsServer
 
+pytestmark = pytest.mark.connections
+
 
 @pytest.mark.parametrize(
     "options",
@@ -35,6 +37,7 @@ def test_every_verb_works_with_the_login_and_database_of_a_client(made, options)
         assert list(client.info("keyspace")) == ["db3"]
 
 
+@pytest.mark.extended
 def test_the_tls_files_of_a_client_are_used(made):
     url = made(TlsServer, "redis").url
     tour(redis.Redis.from_url(url))

@@ -10,6 +10,8 @@ from tests.support.sentinels import SERVICE, SentinelSet
 from tests.support.servers import free_port
 from tests.support.topologies import ESCAPED, TcpServer, TlsServer
 
+pytestmark = pytest.mark.connections
+
 
 @pytest.mark.parametrize(
     "form",
@@ -29,6 +31,7 @@ def test_a_url_of_another_library_has_the_same_login_and_database(made, form):
         assert list(client.info("keyspace")) == ["db2"]
 
 
+@pytest.mark.extended
 def test_tls_options_are_taken_as_redis_py_and_celery_write_them(made):
     server = made(TlsServer, "redis", **{"tls-auth-clients": "no"})
     authority = quote(server.authority.certificate.read_text())

@@ -17,18 +17,24 @@ from konductor_core.storage.library import SOURCE
 from konductor_core.values import process
 from tests.deployments.conftest import directory
 from tests.support.clusters import ClusterSet
-from tests.support.servers import KINDS, Server, until
+from tests.support.servers import Server, until
+from tests.support.tiers import extended
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
+
+pytestmark = pytest.mark.connections
+
 
 HOST = "warehouse"
 GUESTS = ("team-a", "team-b")
 STRANGER = "team-c"
 
 
-@pytest.fixture(scope="module", params=[f"{kind} {name}" for kind in KINDS for name in ("server", "cluster")])
+@pytest.fixture(
+    scope="module", params=["valkey server", *map(extended, ("valkey cluster", "redis server", "redis cluster"))]
+)
 def deployment(request: pytest.FixtureRequest) -> Iterator[Any]:
     kind, name = request.param.split()
     with ClusterSet(kind, directory()) if name == "cluster" else Server(kind, directory()) as running:

@@ -16,6 +16,9 @@ from tests.docs.blocks import blocks
 from tests.support import needs
 from tests.support.servers import until
 
+pytestmark = pytest.mark.extended
+
+
 TABLE = next(each.text for each in blocks("docs/mutex.md") if each.language == "sql")
 RECIPE = next(each.text for each in blocks("docs/mutex.md") if "def fence(" in each.text)
 

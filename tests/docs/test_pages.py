@@ -12,6 +12,8 @@ from tests.support import needs
 if TYPE_CHECKING:
     from tests.docs.conftest import Runner
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("page", PAGES)
 def test_what_a_page_shows_is_what_happens(page: str, pages: Runner) -> None:

@@ -16,6 +16,7 @@ from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE
 from tests.docs.blocks import ROOT
 from tests.support.servers import Kind, free_port, until
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
@@ -108,7 +109,7 @@ async def all_waits(url: str) -> None:
         await semaphore.delete()
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_with_that_rule_everything_works_and_nothing_is_refused(kind: Kind, fresh_server: FreshServer) -> None:
     server = fresh_server(kind, tcp=True)
     url = user(server)
@@ -171,7 +172,7 @@ def test_the_user_reaches_no_other_namespace_by_any_command_or_script(
         confined.execute_command(*command)
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_with_that_rule_no_code_of_the_users_own_runs(kind: Kind, fresh_server: FreshServer) -> None:
     url = user(fresh_server(kind, tcp=True))
     with redis.Redis.from_url(url) as tenant:

@@ -9,6 +9,7 @@ import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+import pytest
 import redis
 
 from konductor_core import AsyncKonductor
@@ -18,11 +19,15 @@ from tests.controller.emulation.api import NAMESPACES
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import connected, guarded, label
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.support.servers import Server
+
+pytestmark = pytest.mark.extended
+
 
 __all__ = ["guarded"]
 
@@ -114,12 +119,12 @@ async def _pipeline(stage: Stage, k: AsyncKonductor, night: int) -> None:
     await stage.api.apply(Kind.GATE, f"load-{night}", {"conditions": [condition]})
     for name in ("a", "b"):
         async with k.semaphore("database").acquire():
-            await k.barrier(f"extracted-{night}").arrive(name, exist_timeout="10s")
-    await k.gate(f"load-{night}").wait(timeout="10s")
+            await k.barrier(f"extracted-{night}").arrive(name, exist_timeout=PATIENCE)
+    await k.gate(f"load-{night}").wait(timeout=PATIENCE)
     await stage.shown(f"load-{night}", Kind.GATE, phase="Open")
 
 
-async def test_while_one_namespace_writes_random_content_the_pipeline_of_another_is_on_time(
+async def test_while_one_namespace_writes_random_content_the_pipeline_of_another_goes_on(
     guarded: Server, tmp_path: Path
 ) -> None:
     (tmp_path / "two").mkdir()
@@ -152,7 +157,7 @@ async def test_while_one_namespace_writes_random_content_the_pipeline_of_another
                             if night >= NIGHTS and vandal.writes >= WRITES:
                                 break
                             await _use(evil)
-                            async with asyncio.timeout(20):
+                            async with asyncio.timeout(PATIENCE):
                                 await _pipeline(stage, k, night)
             for each in (first, second):
                 assert each.process.poll() is None, "it runs since the start"

@@ -15,11 +15,15 @@ from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import EVENTS, NAMESPACES
 from tests.controller.stage import Stage, eventually
 from tests.hostile.test_namespaces import runs
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.support.servers import Kind as ServerKind
     from tests.support.servers import Server
+
+pytestmark = pytest.mark.connections
+
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
 MEGABYTE = 2**20
@@ -59,7 +63,7 @@ async def test_a_namespace_that_lists_too_many_objects_is_told_and_not_read(
             await runs(stage, "first")
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 def test_a_call_on_an_object_with_long_names_takes_little_memory_and_time(
     kind: ServerKind, fresh_server: FreshServer
 ) -> None:
@@ -112,6 +116,7 @@ def _events(stage: Stage) -> int:
     return sum(resource == EVENTS for resource, _, _ in stage.api.objects)
 
 
+@pytest.mark.extended
 async def test_messages_about_unknown_objects_delay_no_other_namespace(any_server: Server) -> None:
     async with Stage(any_server.url) as stage:
         await stage.api.add(NAMESPACES, "evil")

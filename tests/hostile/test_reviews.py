@@ -12,6 +12,7 @@ from konductor_webhook.budget import Budget
 from konductor_webhook.inject import MAX_CONTAINERS
 from konductor_webhook.rotation import Certificate
 from tests.support.certificates import Authority
+from tests.support.servers import PATIENCE
 from tests.webhook.pods import pod
 from tests.webhook.serving import Served, material, review, serving, strict
 
@@ -48,7 +49,7 @@ async def test_reviews_wait_unread_until_their_size_fits_in_the_order_of_their_a
         gone.cancel()
         leave.set()
     assert order == ["first", "too large for now", "small, but later"]
-    async with asyncio.timeout(1), budget.reserve(10):  # all of it is free again
+    async with asyncio.timeout(PATIENCE), budget.reserve(10):  # all of it is free again
         pass
 
 

@@ -5,6 +5,9 @@ import pytest
 from konductor_core import InvalidInput, Kind, Konductor, WouldBlock
 from konductor_core.models import BarrierSpec
 
+pytestmark = pytest.mark.connections
+
+
 SPECS = {
     Kind.SEMAPHORE: {"permits": 3, "ttl": "30s"},
     Kind.BARRIER: {"expected": 2},

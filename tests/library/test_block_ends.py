@@ -9,6 +9,8 @@ import pytest
 
 from konductor_core import AsyncKonductor
 
+pytestmark = pytest.mark.connections
+
 
 def holders(k):
     return {row.holder for row in k.semaphore("two").status().holders}

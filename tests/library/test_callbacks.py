@@ -8,6 +8,8 @@ import pytest
 
 from konductor_core import AsyncKonductor
 
+pytestmark = pytest.mark.connections
+
 
 async def callback(*_):
     raise AssertionError("it must not run")
@@ -35,19 +37,20 @@ def test_threads_refuse_it_and_hold_nothing(k, call, given):
     assert k.once("o").status().phase == "Pending"
 
 
-def test_a_coroutine_that_a_plain_function_returns_is_run(k):
+def test_a_coroutine_that_a_plain_function_returns_is_run(k, clock):
     called = threading.Event()
 
     async def note():
         called.set()
 
-    lease = k.semaphore("two").acquire(ttl="600ms", renew=True, on_lost=lambda _: note())
+    lease = k.semaphore("two").acquire(ttl="1m", renew=True, on_lost=lambda _: note())
     k.semaphore("two").force_release(lease.holder)
+    clock.advance(30)
     assert called.wait(30)
 
 
 @pytest.mark.parametrize("several", [False, True])
-def test_asyncio_awaits_it(k, any_server, several):
+def test_asyncio_awaits_it(k, any_server, clock, several):
     async def main():
         seen = asyncio.Queue()
 
@@ -56,13 +59,15 @@ def test_asyncio_awaits_it(k, any_server, several):
             await seen.put(lease.holder)
 
         async with AsyncKonductor(any_server.url, namespace="team", holder="me") as library:
-            options = {"ttl": "600ms", "renew": True, "on_lost": on_lost}
+            options = {"ttl": "1m", "renew": True, "on_lost": on_lost}
             slots = library.semaphore("two")
             await (library.acquire_all({"semaphore/two": 2}, **options) if several else slots.acquire(2, **options))
             waiter = asyncio.create_task(slots.acquire(holder="next", on_progress=seen.put))
             assert (await asyncio.wait_for(seen.get(), 30)).text.startswith("position 1")
             await slots.force_release("me")
+            lease = await waiter
+            clock.suspend(30)
             assert await asyncio.wait_for(seen.get(), 30) == "me"
-            await (await waiter).release()
+            await lease.release()
 
     asyncio.run(main())

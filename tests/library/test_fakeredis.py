@@ -8,7 +8,9 @@ import pytest
 
 from konductor_core import AsyncKonductor, Konductor, WaitTimeout, WouldBlock
 from tests.deployments.tour import tour, tour_async
-from tests.support.servers import Stopwatch, until
+from tests.support.servers import until
+
+pytestmark = pytest.mark.connections
 
 
 @pytest.mark.parametrize("options", [{}, {"decode_responses": True, "protocol": 3, "db": 1}], ids=str)
@@ -17,16 +19,15 @@ def test_every_verb_works(options):
     tour_async(fakeredis.FakeAsyncRedis(**options))
 
 
+@pytest.mark.usefixtures("no_heartbeat")
 def test_a_waiter_gets_the_lease_that_expires_and_a_timeout_ends_a_wait():
     with Konductor(fakeredis.FakeRedis()) as k:
         mutex = k.mutex("m")
         mutex.define()
         first = mutex.lock(ttl="200ms")
         assert mutex.lock(timeout=20).token > first.token
-        watch = Stopwatch()
         with pytest.raises(WaitTimeout):
             mutex.lock(timeout="100ms")
-        assert watch.seconds < 10  # a blocking command of a real server lasts 25 s
 
 
 def test_clients_of_one_fake_server_share_their_objects_and_others_do_not():

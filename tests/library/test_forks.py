@@ -3,8 +3,14 @@
 import subprocess
 import sys
 
+import pytest
+
+pytestmark = pytest.mark.connections
+
+
 IN_THE_MIDDLE_OF_AN_IMPORT = """
 import os, signal, sys, threading
+import pytest
 from konductor_core import Konductor
 
 k, importing = Konductor(sys.argv[1], namespace="team"), threading.Event()

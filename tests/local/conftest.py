@@ -21,6 +21,7 @@ from koncli.local.containers import isolation
 from koncli.local.containers.process import is_allowed
 from tests.local.running import Local
 from tests.support import needs
+from tests.support.tiers import extended
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -55,7 +56,7 @@ def namespaces() -> None:
         needs.skip(*needs.NAMESPACES)
 
 
-@pytest.fixture(params=["namespaces", "no-namespaces"])
+@pytest.fixture(params=[extended("namespaces"), "no-namespaces"])
 def mounts(request: pytest.FixtureRequest) -> tuple[str, ...]:
     if request.param == "no-namespaces":
         return ("--no-namespaces",)

@@ -1,17 +1,16 @@
-"""Runs the installed `koncli local run` in subprocesses, builds manifests, and lists this machine's processes."""
+"""Runs `koncli local run` in processes, builds manifests, and lists this machine's processes."""
 
 from __future__ import annotations
 
 import json
 import os
-import subprocess
 import sys
 import threading
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from tests.cli.running import forks
+from tests.support import forks
 from tests.support.servers import Stopwatch
 
 if TYPE_CHECKING:
@@ -79,7 +78,7 @@ class Result:
 class Running:
     """A run in the background."""
 
-    def __init__(self, process: subprocess.Popen[str]) -> None:
+    def __init__(self, process: forks.Process) -> None:
         self.process = process
         self._lines: list[str] = []
         self._news = threading.Condition()
@@ -144,9 +143,8 @@ class Local:
 
     def run(self, *documents: Manifest, args: tuple[str, ...] = ()) -> Result:
         """Run the documents to their end."""
-        done = forks().run(["local", "run", str(self.write(*documents)), *args], self.env(), self.folder)
-        assert done is not None, "one run at a time: use start"
-        return Result(done.code, done.out, done.err)
+        command = [KONCLI, "local", "run", str(self.write(*documents)), *args]
+        return Result(*forks.run(command, self.env(), self.folder, PATIENCE))
 
     def start(self, *documents: Manifest, args: tuple[str, ...] = ()) -> Running:
         """Run the documents in the background."""
@@ -155,9 +153,7 @@ class Local:
     def start_files(self, *arguments: str) -> Running:
         """Run files or folders in the background."""
         command = [KONCLI, "local", "run", *arguments]
-        running = Running(
-            subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=self.env())
-        )
+        running = Running(forks.start(command, self.env(), self.folder))
         self._running.append(running)
         return running
 
@@ -188,7 +184,7 @@ def processes(mark: str) -> dict[int, str]:
     return found
 
 
-def wait_until(condition: Callable[[], bool], patience: float = 10.0) -> bool:
+def wait_until(condition: Callable[[], bool], patience: float = PATIENCE) -> bool:
     """Return whether the condition holds within `patience` seconds."""
     watch = Stopwatch()
     pause = threading.Event()

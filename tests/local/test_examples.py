@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from tests.local.running import Local
 
+pytestmark = pytest.mark.extended
+
+
 __all__ = ["k"]
 
 

@@ -17,6 +17,9 @@ from tests.local.running import bare_pod, job, konductor
 if TYPE_CHECKING:
     from tests.local.running import Local, Manifest
 
+pytestmark = pytest.mark.extended
+
+
 AIRFLOW, ARGO_CD = "docs/recipes/airflow.md", "docs/recipes/argo-cd.md"
 """Their manifests run in a test of their own, and in tests/controller/objects/test_argo_cd.py."""
 RECIPES = [page for page in PAGES if page.startswith("docs/recipes/") and page not in {AIRFLOW, ARGO_CD}]

@@ -133,7 +133,10 @@ def test_an_indexed_job_runs_each_index_once_with_its_host_name(local: Local) ->
 
 
 def test_parallelism_bounds_how_many_pods_run_at_once(local: Local) -> None:
-    count = "mkdir /tries/$HOSTNAME; ls /tries | wc -l; sleep 0.3; rmdir /tries/$HOSTNAME"
+    count = (
+        "mkdir /tries/$HOSTNAME; until n=$(ls /tries | wc -l); [ $n -ge 2 -o -e /tries/.met ]; "
+        "do sleep 0.02; done; touch /tries/.met; echo $n; sleep 0.3; rmdir /tries/$HOSTNAME"
+    )
     result = local.run(job("work", count, job={"completions": 5, "parallelism": 2}, **TRIES))
     assert result.code == 0, result
     assert len(result.said()) == 5
@@ -159,19 +162,19 @@ def test_a_bare_pod_that_fails_fails_the_run(local: Local) -> None:
 
 
 def test_a_pod_that_always_restarts_is_stopped_when_the_jobs_are_done(local: Local) -> None:
-    server = bare_pod(
-        "server", "trap 'echo down; exit 0' TERM; echo up; while :; do sleep 0.05; done", restartPolicy="Always"
-    )
-    result = local.run(server, job("work", "sleep 0.5; echo done"))
+    up = local.folder / "up"
+    script = f"trap 'echo down; exit 0' TERM; touch {up}; while :; do sleep 0.05; done"
+    server = bare_pod("server", script, restartPolicy="Always")
+    result = local.run(server, job("work", f"until [ -e {up} ]; do sleep 0.02; done; echo done"))
     assert result.code == 0, result
-    assert result.said() == ["up", "done", "down"]
+    assert result.said() == ["done", "down"]
 
 
 def test_a_sidecar_runs_as_long_as_the_app(local: Local) -> None:
-    helper = container(
-        "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done", "helper", restartPolicy="Always"
-    )
-    result = local.run(job("work", "sleep 0.3; echo work", init=[helper]))
+    up = local.folder / "up"
+    script = f"trap 'echo bye; exit 0' TERM; echo up; touch {up}; while :; do sleep 0.05; done"
+    helper = container(script, "helper", restartPolicy="Always")
+    result = local.run(job("work", f"until [ -e {up} ]; do sleep 0.02; done; echo work", init=[helper]))
     assert result.code == 0, result
     assert result.said("helper") == ["up", "bye"]
     assert result.said() == ["work"]

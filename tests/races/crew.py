@@ -158,6 +158,23 @@ class Crew:
             (line for worker in self.workers for line in list(worker.lines)), key=lambda line: float(line["t"])
         )
 
+    def await_grants(self, count: int) -> None:
+        """Wait until the workers have held `count` more times. A race goes by this, and not by a clock."""
+
+        def grants() -> int:
+            return sum(line["op"] == "held" for worker in self.workers for line in list(worker.lines))
+
+        goal = grants() + count
+        until(lambda: grants() >= goal, f"{count} more grants", interval=0.02)
+
+    def finish(self) -> None:
+        """Tell the racers that are left to finish their turn, and wait until they have."""
+        racing = [worker for worker in self.workers if not worker.over.is_set()]
+        for racer in racing:
+            racer.tell("finish")
+        for racer in racing:
+            assert racer.over.wait(2 * PATIENCE), "a racer never came to its end"
+
     def dismiss(self) -> None:
         """Kill the workers that are left."""
         for worker in self.workers:

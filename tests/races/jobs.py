@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import select
 import signal
 import threading
 from time import monotonic
@@ -60,6 +61,10 @@ class Link:
         """Return the test's next words, or None at the end."""
         line = self._words.readline()
         return json.loads(line) if line else None
+
+    def is_told(self) -> bool:
+        """Return whether the test has said something. A racer then finishes."""
+        return bool(select.select([self._connection], [], [], 0)[0])
 
     def say_held(self, lease: Lease) -> None:
         """Say what a lease is: `until` is the monotonic moment to which its holder may believe in it."""
@@ -128,7 +133,6 @@ def compete(
     name: str,
     base: str,
     seed: int,
-    seconds: float,
     amounts: tuple[int, int, int] = (1, 2, 4),
     priorities: tuple[int, int] = (0, 5),
 ) -> None:
@@ -137,10 +141,9 @@ def compete(
     `name` is that of a semaphore, or like `mutex/x`. The first of the `amounts` is the usual one.
     """
     chance = random.Random(seed)
-    end = monotonic() + seconds
     with Konductor(url, namespace=namespace) as k:
         handle, turn = k.permits(name if "/" in name else f"semaphore/{name}"), 0
-        while monotonic() < end:
+        while not link.is_told():
             turn += 1
             holder = f"{base}/{turn}"
             link.say("asks", holder=holder)
@@ -172,14 +175,12 @@ def start_often(link: Link, *, url: str, namespace: str, name: str, base: str, s
             count -= 1
 
 
-def compete_for_keys(
-    link: Link, *, url: str, namespace: str, name: str, keys: int, base: str, seed: int, seconds: float
-) -> None:
+def compete_for_keys(link: Link, *, url: str, namespace: str, name: str, keys: int, base: str, seed: int) -> None:
     """Lock random keys of a mutex, a few of them much more often than the others."""
     chance = random.Random(seed)
-    end, turn = monotonic() + seconds, 0
+    turn = 0
     with Konductor(url, namespace=namespace) as k:
-        while monotonic() < end:
+        while not link.is_told():
             turn += 1
             holder, key = f"{base}/{turn}", int(keys * chance.random() ** 4)
             link.say("asks", holder=holder)
@@ -189,16 +190,16 @@ def compete_for_keys(
 
 
 def compete_for_several(
-    link: Link, *, url: str, namespace: str, amounts: dict[str, list[int]], base: str, seed: int, seconds: float
+    link: Link, *, url: str, namespace: str, amounts: dict[str, list[int]], base: str, seed: int
 ) -> None:
     """Take random ones of several objects at once, in random order, hold them for a moment, and release them.
 
     `amounts` has the numbers to choose from for each. `acquire_all` would sort the objects, so this asks by itself.
     """
     chance = random.Random(seed)
-    end, turn = monotonic() + seconds, 0
+    turn = 0
     with Konductor(url, namespace=namespace) as k:
-        while monotonic() < end:
+        while not link.is_told():
             turn += 1
             chosen = chance.sample(sorted(amounts), chance.choice((1, 2, 2, 3)))
             holder = f"{base}/{turn}"

@@ -10,14 +10,26 @@ import pytest
 
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.errors import InvalidInput, LeaseLost, WouldBlock
-from tests.support.servers import until
+from tests.support.clocks import SteppedClock
+from tests.support.servers import PATIENCE, eventually, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.support.servers import Server
 
-TTL = 0.6
+TTL = 3600.0
+"""Seconds. Only the test's `clock` makes them pass."""
+
+
+@pytest.fixture
+def clock(server, monkeypatch):
+    with server.client() as client:
+        yield SteppedClock(monkeypatch, client)
+
+
+def renewals(k: Konductor) -> int:
+    return k.semaphore("one").status().counters["renewals"]
 
 
 @pytest.fixture
@@ -28,10 +40,11 @@ def k(server: Server) -> Iterator[Konductor]:
         yield konductor
 
 
-def test_an_adopted_lease_is_renewed_at_once_and_kept(k: Konductor) -> None:
+def test_an_adopted_lease_is_renewed_at_once_and_kept(k, clock):
     token = k.semaphore("one").acquire(holder="a", ttl=TTL).token
     lease = k.semaphore("one").adopt("a", token, ttl=TTL, expires_in=TTL)
-    until(lambda: k.semaphore("one").status().counters["renewals"] >= 4, "it was renewed for longer than its TTL")
+    until(lambda: renewals(k) and clock.pause_left > 1, "it was renewed at once")
+    clock.outlast(TTL)
     assert (lease.token, lease.lost.is_set(), lease.reason) == (token, False, "")
     assert str(lease.release()) == "released"
 
@@ -42,7 +55,7 @@ def test_what_has_ended_is_not_adopted(k: Konductor) -> None:
     other = k.semaphore("one").acquire(holder="a", ttl="1m").token
     for expires_in, reason in ((TTL, "Redis says"), (0.0, "its TTL passed")):
         lease = k.semaphore("one").adopt("a", token, ttl=TTL, expires_in=expires_in)
-        assert lease.lost.wait(5)
+        assert lease.lost.wait(PATIENCE)
         assert lease.reason.startswith(reason)
         assert str(lease.release()) == "not-held"
     assert k.semaphore("one").status().holders[0].token == other
@@ -71,30 +84,31 @@ def test_what_has_no_permits_is_refused_before_anything_is_sent(k: Konductor, na
         k.acquire_all(names)
 
 
-def test_tasks_have_the_same(server: Server, k: Konductor) -> None:
+def test_tasks_have_the_same(server, k, clock):
     async def work() -> None:
         async with AsyncKonductor(server.url, namespace="races") as a:
             one, two = await a.acquire_all({"semaphore/two": 2, "semaphore/one": 1}, ttl=TTL, holder="a")
             adopted = a.semaphore("one").adopt("a", one.token, ttl=TTL, expires_in=one.expires_in)
-            counters = k.semaphore("one").status
-            await asyncio.to_thread(until, lambda: counters().counters["renewals"] >= 4, "it is kept")
+            await eventually(lambda: renewals(k) and clock.pause_left > 1, "it was renewed at once")
+            await clock.async_outlast(TTL)
             assert [str(await each.release()) for each in (adopted, two)] == ["released", "expired"]
             await a.semaphore("one").report_lost("a", one.token, "why")
 
-    asyncio.run(asyncio.wait_for(work(), 20))
+    asyncio.run(asyncio.wait_for(work(), PATIENCE))
     assert k.semaphore("one").events()[-1].detail == "why"
 
 
-def test_a_block_gives_all_back_and_tells_of_a_loss(k: Konductor) -> None:
-    with k.acquire_all({"semaphore/one": 1, "semaphore/two": 2}, ttl="2s", renew=True) as leases:
-        assert (len(leases), leases.lost.is_set(), leases.ttl_ms) == (2, False, 2000)
-        assert leases.renew("1m").expires_in > 50
+def test_a_block_gives_all_back_and_tells_of_a_loss(k, clock):
+    with k.acquire_all({"semaphore/one": 1, "semaphore/two": 2}, ttl=TTL, renew=True) as leases:
+        assert (len(leases), leases.lost.is_set(), leases.ttl_ms) == (2, False, TTL * 1000)
+        assert leases.renew(10 * TTL).expires_in > TTL
     assert [k.semaphore(name).status().in_use for name in ("one", "two")] == [0, 0]
     lost: list[int] = []
     leases = k.acquire_all(
-        {"semaphore/one": 1, "semaphore/two": 1}, ttl="2s", renew=True, on_lost=lambda each: lost.append(each.token)
+        {"semaphore/one": 1, "semaphore/two": 1}, ttl=TTL, renew=True, on_lost=lambda each: lost.append(each.token)
     )
     k.semaphore("two").force_release(leases[1].holder)
+    clock.advance(TTL / 2)
     until(lambda: lost == [leases[1].token], "the loss is told")
     assert (leases.lost.is_set(), leases.expires_in, leases[0].expires_in > 0) == (True, 0, True)
     with pytest.raises(LeaseLost, match="semaphore/two"), leases:
@@ -114,8 +128,8 @@ def test_each_of_several_lives_as_long_as_its_object_says(k: Konductor) -> None:
 def test_tasks_hold_several_in_a_block(server: Server, k: Konductor) -> None:
     async def work() -> None:
         async with AsyncKonductor(server.url, namespace="races") as a:
-            async with a.acquire_all({"semaphore/one": 1, "semaphore/two": 2}, ttl="2s", renew=True) as leases:
-                assert (await leases.renew("1m")).expires_in > 50
+            async with a.acquire_all({"semaphore/one": 1, "semaphore/two": 2}, ttl=TTL, renew=True) as leases:
+                assert (await leases.renew(10 * TTL)).expires_in > TTL
             assert [k.semaphore(name).status().in_use for name in ("one", "two")] == [0, 0]
             leases = await a.acquire_all({"semaphore/one": 1, "semaphore/two": 2}, ttl="30s")
             k.semaphore("one").force_release(leases[0].holder)
@@ -124,4 +138,4 @@ def test_tasks_hold_several_in_a_block(server: Server, k: Konductor) -> None:
             assert leases.lost.is_set()
             assert [str(each) for each in await leases.release()] == ["not-held", "released"]
 
-    asyncio.run(asyncio.wait_for(work(), 20))
+    asyncio.run(asyncio.wait_for(work(), PATIENCE))

@@ -14,8 +14,8 @@ from konductor_core.client import Konductor
 from konductor_core.errors import LeaseLost, Unavailable
 from konductor_core.flows.permits import Released
 from konductor_core.handles._async.permits import AsyncSemaphore
-from tests.support.proxy import Proxy
-from tests.support.servers import Stopwatch, until
+from tests.support.proxy import Proxy, without_timeout
+from tests.support.servers import PATIENCE, eventually, until
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
@@ -24,7 +24,11 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
-TTL = 0.5
+pytestmark = pytest.mark.connections
+
+
+TTL = 3600.0
+"""Seconds. Only the test's `clock` makes them pass."""
 TASKS = 12
 
 
@@ -51,39 +55,40 @@ def holders(k: Konductor) -> list[str]:
     return [row.holder for row in k.semaphore("one").status().holders]
 
 
-def test_a_renewed_lease_is_kept_over_several_ttls(any_server: Server, k: Konductor) -> None:
+def test_a_renewed_lease_is_kept_over_several_ttls(any_server, k, clock):
     async def work(konductor: AsyncKonductor) -> None:
         async with konductor.semaphore("one").acquire(ttl=TTL, renew=True, holder="a") as lease:
-            await asyncio.sleep(3 * TTL)
+            await clock.async_outlast(TTL)
             assert holders(k) == ["a"]
             assert not lease.lost.is_set()
             k.semaphore("one").force_release("a")
-            await asyncio.wait_for(lease.lost.wait(), TTL)
+            clock.advance(TTL / 2)
+            await asyncio.wait_for(lease.lost.wait(), PATIENCE)
             assert lease.expires_in == 0
 
     with pytest.raises(LeaseLost):
         run(any_server.url, work)
 
 
-def test_a_renewed_lease_may_be_given_a_shorter_ttl(any_server: Server, k: Konductor) -> None:
+def test_a_renewed_lease_may_be_given_a_shorter_ttl(any_server, k, clock):
     async def work(konductor: AsyncKonductor) -> None:
-        async with konductor.semaphore("one").acquire(ttl="30s", renew=True, holder="a") as lease:
+        async with konductor.semaphore("one").acquire(ttl=10 * TTL, renew=True, holder="a") as lease:
             await lease.renew(TTL)
-            await asyncio.sleep(3 * TTL)
+            await clock.async_outlast(TTL)
             assert holders(k) == ["a"]
             assert not lease.lost.is_set()
 
     run(any_server.url, work)
 
 
-def test_a_renewal_by_hand_that_is_given_up_leaves_the_lease_renewed(any_server: Server, k: Konductor) -> None:
+def test_a_renewal_by_hand_that_is_given_up_leaves_the_lease_renewed(any_server, k, clock):
     async def work(konductor: AsyncKonductor) -> None:
-        lease = await konductor.semaphore("one").acquire(ttl=1.5, renew=True, holder="a")
+        lease = await konductor.semaphore("one").acquire(ttl=TTL, renew=True, holder="a")
         proxy.freeze()
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(lease.renew(), 0.2)
         proxy.heal()
-        await asyncio.sleep(3)
+        await clock.async_outlast(TTL)
         assert holders(k) == ["a"]
         assert lease.expires_in > 0
         await lease.release()
@@ -97,13 +102,13 @@ def test_a_renewed_lease_is_lost_at_its_deadline(any_server: Server, k: Konducto
         said: list[AsyncLease] = []
         lease = await konductor.semaphore("one").acquire(ttl=0.9, renew=True, on_lost=said.append)
         proxy.freeze()
-        await asyncio.wait_for(lease.lost.wait(), 0.9 + 0.5)
+        await asyncio.wait_for(lease.lost.wait(), PATIENCE)
         assert lease.expires_in == 0
         assert said == [lease]
         proxy.heal()
 
     with Proxy(any_server) as proxy:
-        run(proxy.url, work)
+        run(without_timeout(proxy.url), work)
 
 
 def test_tasks_may_share_a_guard(any_server: Server, k: Konductor) -> None:
@@ -182,7 +187,7 @@ def test_closing_ends_every_wait_and_closes_every_connection(any_server: Server,
             for waited_for in (k.semaphore("one"), k.barrier("all")):
                 await asyncio.to_thread(until, lambda: waited_for.status().waiting == TASKS, "all wait")  # noqa: B023
             await konductor.close()
-            ends = await asyncio.wait_for(asyncio.gather(*tasks, return_exceptions=True), 10)
+            ends = await asyncio.wait_for(asyncio.gather(*tasks, return_exceptions=True), PATIENCE)
             assert [type(end) for end in ends] == [Unavailable] * len(tasks)
 
         run(any_server.url, work)
@@ -239,13 +244,10 @@ def test_what_a_flow_got_before_its_task_was_cancelled_is_given_back(
 
 def test_to_open_a_connection_to_wait_on_takes_no_longer_than_the_wait(any_server: Server) -> None:
     """New connections hang in their first command, while those there are work."""
-    took: list[float] = []
 
     async def impatient(verb: Awaitable[object]) -> None:
-        watch = Stopwatch()
         with pytest.raises(Unavailable, match="does not answer"):
-            await verb
-        took.append(watch.seconds)
+            await asyncio.wait_for(verb, PATIENCE)
 
     with Proxy(any_server) as proxy:
         url = f"redis://127.0.0.1:{proxy.port}/1"
@@ -258,10 +260,10 @@ def test_to_open_a_connection_to_wait_on_takes_no_longer_than_the_wait(any_serve
             await impatient(konductor.semaphore("one").acquire(timeout=0.4).__aenter__())
             await impatient(konductor.barrier("all").wait(timeout=0.4))
 
-        run(url, work)
-    assert max(took) < 4, took
+        run(without_timeout(url), work)
 
 
+@pytest.mark.usefixtures("no_heartbeat")
 def test_a_subscription_that_is_never_confirmed_is_asked_for_again(any_server: Server, k: Konductor) -> None:
     """By a wait without a deadline, which would listen for ever to a connection that has died silently."""
     k.barrier("all").define(expected=1)
@@ -270,13 +272,14 @@ def test_a_subscription_that_is_never_confirmed_is_asked_for_again(any_server: S
         waiting = asyncio.ensure_future(konductor.barrier("all").wait())
         await asyncio.to_thread(until, lambda: proxy.seen("SUBSCRIBE") >= 1, "it subscribes")
         k.barrier("all").arrive("x")
-        assert (await asyncio.wait_for(waiting, 20)).arrived == 1
+        assert (await asyncio.wait_for(waiting, PATIENCE)).arrived == 1
 
     with Proxy(any_server) as proxy:
         proxy.swallow_reply("SUBSCRIBE")
         run(f"{proxy.url}?socket_timeout=0.5", work)
 
 
+@pytest.mark.usefixtures("no_heartbeat")
 def test_a_connection_that_breaks_while_another_waiter_subscribes_on_it_is_replaced(
     any_server: Server, k: Konductor
 ) -> None:
@@ -299,7 +302,7 @@ def test_a_connection_that_breaks_while_another_waiter_subscribes_on_it_is_repla
             k.barrier("other").arrive("x")
             k.barrier("all").arrive("x")
             k.barrier("all").arrive("y")
-            await asyncio.wait_for(asyncio.gather(first, second), 20)
+            await asyncio.wait_for(asyncio.gather(first, second), PATIENCE)
 
     run(any_server.url, work)
 
@@ -389,19 +392,22 @@ def test_a_holder_and_every_waiting_task_get_their_turn_where_few_clients_are_al
         semaphore, barrier = konductor.semaphore("one"), konductor.barrier("all")
         await semaphore.define(permits=1)
         await barrier.define(expected=1)
-        held = await semaphore.acquire(ttl=1, renew=True)
+        held = await semaphore.acquire(ttl=TTL, renew=True)
 
         async def hold() -> None:
             async with semaphore.acquire(timeout="30s", renew=True):
                 pass
 
+        async def all_wait() -> bool:
+            return (await semaphore.status()).waiting == len(waiting)
+
         waiting = [asyncio.create_task(hold()) for _ in range(30)]
         listening = [asyncio.create_task(barrier.wait(timeout="30s")) for _ in range(10)]
-        with pytest.raises(TimeoutError):
-            await asyncio.wait_for(held.lost.wait(), 2)
+        await eventually(all_wait, "all wait")
+        await held.renew()
         assert await held.release() is Released.RELEASED
         await barrier.arrive("x")
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(PATIENCE):
             await asyncio.gather(*waiting, *listening)
         async with AsyncKonductor(server.url, namespace="races") as another:  # finds room again
             assert (await another.semaphore("one").status()).in_use == 0

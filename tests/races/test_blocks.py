@@ -15,6 +15,7 @@ import pytest
 
 from konductor_core import AsyncKonductor, InvalidInput, Konductor, LeaseLost, NotHolder, WaitTimeout
 from konductor_core.flows import waiting
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
@@ -210,7 +211,7 @@ def test_a_block_that_is_cancelled_at_its_end_gives_back(k: Konductor, *, renew:
 
     async def work(konductor: AsyncKonductor) -> None:
         async def block(ready: asyncio.Event) -> None:
-            async with konductor.semaphore("one").acquire(ttl="5m", timeout="5s", renew=renew):
+            async with konductor.semaphore("one").acquire(ttl="5m", timeout=PATIENCE, renew=renew):
                 ready.set()
 
         for turns in range(30):
@@ -224,7 +225,7 @@ def test_a_block_that_is_cancelled_at_its_end_gives_back(k: Konductor, *, renew:
                 await asyncio.sleep(0)
                 task.cancel()
             await asyncio.wait({task})
-            async with konductor.semaphore("one").acquire(timeout="2s"):
+            async with konductor.semaphore("one").acquire(timeout=PATIENCE):
                 pass  # else it would be held for five minutes
 
     run(k, work)
@@ -386,7 +387,7 @@ def test_tasks_take_an_acquire(k: Konductor) -> None:
         async with asyncio.TaskGroup() as group:
             task = group.create_task(semaphore.acquire())
         await task.result().release()
-        await (await asyncio.wait_for(semaphore.acquire(), 5)).release()
+        await (await asyncio.wait_for(semaphore.acquire(), PATIENCE)).release()
         [lease] = await asyncio.gather(semaphore.acquire())
         await lease.release()
 

@@ -6,10 +6,15 @@ import asyncio
 import random
 from typing import TYPE_CHECKING
 
+import pytest
+
 from konductor_core import AsyncKonductor
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
+
+pytestmark = pytest.mark.connections
+
 
 ROUNDS = 300
 

@@ -10,9 +10,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor
+from konductor_core.drivers.threads import poll
 from konductor_core.errors import LeaseLost
+from konductor_core.flows.leases import ENDED
 from tests.support.proxy import Proxy
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, eventually, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -49,12 +51,16 @@ def wait_behind(k: Konductor, waiter: Konductor, **options: object) -> Lease:
     return found[0]
 
 
-def test_a_renewed_lease_is_confirmed_although_its_holder_only_computes(any_server: Server, k: Konductor) -> None:
+def test_a_renewed_lease_is_confirmed_although_its_holder_only_computes(any_server, k, monkeypatch):
     """The confirmation was sent before the holder began, so no thread of its own must run for it."""
+    starts = []
+    monkeypatch.setattr("konductor_core.handles.lease.poll", starts.append)  # it would start that thread
     with Konductor(any_server.url, namespace="races") as waiter:
         lease = wait_behind(k, waiter, renew=True)
-        until(lambda: is_confirmed(k, "second"), "the server has it", timeout=0.25)
-        until(lambda: lease.expires_in > WINDOW, "the holder knows", timeout=3)
+        until(lambda: is_confirmed(k, "second"), "the server has it")
+        for start in starts:
+            poll(start)
+        until(lambda: lease.expires_in > WINDOW, "the holder knows")
         assert lease.release() == "released"
 
 
@@ -77,9 +83,8 @@ def test_a_task_that_blocks_its_event_loop_right_after_its_grant_keeps_its_lease
             held.release()
             lease = await task
             assert lease.expires_in <= WINDOW
-            until(lambda: is_confirmed(k, "second"), "the server has it", timeout=1)  # blocks the loop
-            await asyncio.sleep(0.1)
-            assert lease.expires_in > WINDOW
+            until(lambda: is_confirmed(k, "second"), "the server has it")  # blocks the loop
+            await eventually(lambda: lease.expires_in > WINDOW, "the holder knows")
 
     asyncio.run(work())
 
@@ -104,7 +109,7 @@ def test_a_confirmation_whose_reply_is_lost_is_repeated(any_server: Server, k: K
     with Proxy(any_server) as proxy, Konductor(proxy.url, namespace="races") as waiter:
         proxy.lose_reply("permit_renew")
         lease = wait_behind(k, waiter, renew=True)
-        until(lambda: lease.expires_in > WINDOW, "it is confirmed", timeout=4)
+        until(lambda: lease.expires_in > WINDOW, "it is confirmed")
         assert not lease.lost.is_set()
         lease.release()
 
@@ -116,6 +121,7 @@ def test_a_holder_learns_before_its_claim_ends_that_its_grant_was_not_confirmed(
         proxy.lose_reply("permit_renew")
         lease = wait_behind(k, waiter, renew=True)
         k.semaphore("one").reset()
-        assert lease.lost.wait(3)
+        assert lease.lost.wait(PATIENCE)
+        assert lease.reason == ENDED, "Redis has said so; the claim has not run out"
         with pytest.raises(LeaseLost), lease:
             pass

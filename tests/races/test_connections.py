@@ -20,7 +20,7 @@ from konductor_core.errors import Unavailable, WaitTimeout, WouldBlock
 from konductor_core.flows.permits import Released
 from konductor_core.values.identity import Kind
 from tests.support.checker import Rules, check_permits
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -28,6 +28,9 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.races.conftest import Lag, Place
     from tests.support.servers import Server
+
+pytestmark = pytest.mark.connections
+
 
 THREADS = 12
 
@@ -117,7 +120,7 @@ def test_closing_ends_every_wait_and_closes_every_connection(any_server: Server)
         until(lambda: k.barrier("all").status().waiting == THREADS // 2, "half of them wait for the barrier")
         k.close()
         for thread in threads:
-            thread.join(10)
+            thread.join(PATIENCE)
         assert ended == [Unavailable] * THREADS
         until(lambda: connections(client) <= before, "no connection is left")
 
@@ -163,7 +166,7 @@ def test_a_holder_and_every_waiting_thread_get_their_turn_where_few_clients_are_
     with Konductor(server.url, namespace="races") as k:
         k.semaphore("one").define(permits=1)
         k.barrier("all").define(expected=1)
-        held = k.semaphore("one").acquire(ttl=1, renew=True)
+        held = k.semaphore("one").acquire(ttl="1h", renew=True)
 
         def wait(number: int) -> None:
             if number % 4:
@@ -176,10 +179,10 @@ def test_a_holder_and_every_waiting_thread_get_their_turn_where_few_clients_are_
         for thread in threads:
             thread.start()
         until(lambda: k.semaphore("one").status().waiting == WAITERS * 3 / 4, "all wait")
-        assert not held.lost.wait(2)
+        held.renew()
         assert held.release() is Released.RELEASED
         k.barrier("all").arrive("x")
-        until(lambda: len(got) == WAITERS, "every thread had its turn", timeout=20)
+        until(lambda: len(got) == WAITERS, "every thread had its turn")
 
 
 def test_a_call_takes_the_connection_of_a_wait_when_none_is_left(fresh_server: FreshServer) -> None:
@@ -205,7 +208,7 @@ def test_a_call_takes_the_connection_of_a_wait_when_none_is_left(fresh_server: F
         until(take_idle, "another client has the idle connection")
         assert held.release() is Released.RELEASED
         for thread in threads:
-            thread.join(10)
+            thread.join(PATIENCE)
         assert not any(thread.is_alive() for thread in threads)
 
 

@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
+pytestmark = pytest.mark.connections
+
+
 TTL = 4.0
 
 
@@ -51,6 +54,7 @@ def change_password(server: Server, password: str) -> None:
 
 
 @pytest.mark.parametrize("source", ["variable", "file"])
+@pytest.mark.extended
 def test_a_lease_outlives_a_new_password_that_the_client_hears_of_late(
     guarded: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, source: str
 ) -> None:

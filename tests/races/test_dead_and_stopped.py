@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
 from tests.support.checker import LATE_MS, Rules, check_permits
 from tests.support.history import server_ms
 from tests.support.servers import until
@@ -38,6 +40,7 @@ def die(worker: Worker, ttl: str) -> None:
     worker.kill()
 
 
+@pytest.mark.extended
 def test_a_killed_holder_hands_on_when_its_ttl_ends(place: Place, lag: Lag) -> None:
     place.k.semaphore("one").define(permits=1)
     late = []
@@ -82,7 +85,7 @@ class _Line:
     def judge(self, late_ms: int) -> int:
         """Wait until the heir has got the permit, and return how long that took."""
         with self.recorder:
-            self.heir.hear("held", timeout=CLAIM_MS / 1000 + 5)
+            self.heir.hear("held")
             assert (
                 check_permits(self.recorder.complete(), Rules(late_ms=late_ms, script_ms=late_ms, away=self.away)) == []
             )
@@ -108,17 +111,17 @@ def test_killed_waiters_ahead_cost_the_first_living_one_no_claim_window(places: 
             assert line.judge(LATE_MS + lag.worst_ms) <= LATE_MS + lag.worst_ms, line.name
 
 
-def test_killed_waiters_do_not_stop_the_others(place: Place, lag: Lag) -> None:
+@pytest.mark.extended
+def test_killed_waiters_do_not_stop_the_others(place: Place) -> None:
     """Processes that acquire and release are killed one after the other, most of them while they wait."""
     semaphore = place.k.semaphore("storm")
     semaphore.define(permits=2)
-    work = {"name": "storm", "amounts": (1, 1, 1), "priorities": (0, 0), "seconds": 60.0}
+    work = {"name": "storm", "amounts": (1, 1, 1), "priorities": (0, 0)}
     crew = [place.crew.start("compete", base=f"w{n}", seed=n, **work) for n in range(12)]
     for number, victim in enumerate(crew[:8]):
         before = semaphore.status().counters["grants"]
         victim.kill()
-        limit = 4 + lag.worst_ms / 1000
-        until(lambda: semaphore.status().counters["grants"] >= before + 20, f"{number} dead", timeout=limit)  # noqa: B023
+        until(lambda: semaphore.status().counters["grants"] >= before + 20, f"{number} dead")  # noqa: B023
 
 
 def test_a_waiter_stopped_over_its_grant_does_not_believe_in_it_and_keeps_its_place(
@@ -133,7 +136,7 @@ def test_a_waiter_stopped_over_its_grant_does_not_believe_in_it_and_keeps_its_pl
         first.ask("release", "released")
         stories.append((place, stopped, second))
     for place, stopped, second in stories:
-        token = second.hear("held", timeout=CLAIM_MS / 1000 + 5)["token"]
+        token = second.hear("held")["token"]
         third = waiter(place, "one", "third")
         stopped.go_on()
         until(lambda: waiting(place) == ["stopped", "third"], "the stopped one is back in its place")  # noqa: B023
@@ -148,7 +151,7 @@ def test_a_waiter_stopped_over_its_grant_does_not_believe_in_it_and_keeps_its_pl
             assert check_permits(recorder.complete(), rules) == []
 
 
-def test_a_holder_stopped_past_its_ttl_notices_the_loss_when_it_goes_on(place: Place, lag: Lag) -> None:
+def test_a_holder_stopped_past_its_ttl_notices_the_loss_when_it_goes_on(place: Place) -> None:
     place.k.semaphore("one").define(permits=1)
     stopped = place.crew.start()
     before = stopped.ask("acquire", "held", name="one", holder="stopped", ttl="600ms", renew=True)
@@ -156,7 +159,7 @@ def test_a_holder_stopped_past_its_ttl_notices_the_loss_when_it_goes_on(place: P
     stopped.stop()
     after = heir.hear("held")
     stopped.go_on()
-    assert stopped.hear("lost", timeout=2 + lag.worst_ms / 1000)["token"] == before["token"] < after["token"]
+    assert stopped.hear("lost")["token"] == before["token"] < after["token"]
     state = stopped.ask("state", "state")
     assert state["lost"]
     assert state["expires_in"] == 0

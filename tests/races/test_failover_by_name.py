@@ -11,19 +11,18 @@ import pytest
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.controller.datastore.store import Store
-from konductor_core.drivers.server import PROBE_INTERVAL
 from konductor_core.flows.permits import Released
 from konductor_core.settings.config import Settings
 from tests.support.failovers import NamedPair
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+pytestmark = [pytest.mark.connections, pytest.mark.extended, pytest.mark.usefixtures("no_heartbeat")]
+
 TTL = 3.0
 """Seconds. A failover holds back writes until the replica reports its position, as it does once a second."""
-SOON = PROBE_INTERVAL + 5
-"""Seconds in which a subscriber has found out, and is subscribed again."""
 
 
 @pytest.fixture
@@ -55,11 +54,11 @@ def test_threads_hold_and_wait_on_at_the_new_master(pair: NamedPair) -> None:
         pair.fail_over()
         assert not held.lost.wait(1.5 * TTL)
         assert held.release() is Released.RELEASED
-        waiter.join(5)
+        waiter.join(PATIENCE)
         assert got == [Released.RELEASED]
         with Konductor(pair.url, namespace="races") as fresh:
             fresh.barrier("all").arrive("x")
-        listener.join(SOON)
+        listener.join(PATIENCE)
         assert len(opened) == 1
 
 
@@ -77,11 +76,11 @@ def test_tasks_hold_and_wait_on_at_the_new_master(pair: NamedPair) -> None:
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(held.lost.wait(), 1.5 * TTL)
             assert await held.release() is Released.RELEASED
-            async with asyncio.timeout(5):
+            async with asyncio.timeout(PATIENCE):
                 assert await got is Released.RELEASED
             async with AsyncKonductor(pair.url, namespace="races") as fresh:
                 await fresh.barrier("all").arrive("x")
-            async with asyncio.timeout(SOON):
+            async with asyncio.timeout(PATIENCE):
                 await opened
 
     asyncio.run(main())
@@ -105,7 +104,7 @@ def test_who_listens_to_changes_hears_those_at_the_new_master(pair: NamedPair) -
             listener.join(0.1)
             return bool(heard)
 
-        until(is_heard, "a change was heard", timeout=SOON)
+        until(is_heard, "a change was heard")
 
 
 def test_who_only_reads_reads_from_the_new_master(pair: NamedPair) -> None:
@@ -114,17 +113,19 @@ def test_who_only_reads_reads_from_the_new_master(pair: NamedPair) -> None:
         pair.fail_over()
         pair.abandon_replica()
         fresh.semaphore("one").define(permits=2)
-        until(lambda: k.semaphore("one").status().spec.permits == 2, "the new number is read", timeout=SOON)
+        until(lambda: k.semaphore("one").status().spec.permits == 2, "the new number is read")
 
 
-def test_the_controller_hears_of_changes_at_the_new_master(pair: NamedPair) -> None:
+def test_the_controller_hears_of_changes_at_the_new_master(pair, monkeypatch):
+    monkeypatch.setattr("konductor_core.controller.datastore.store.POLL_INTERVAL", 3600.0)
+
     async def main() -> None:
         async with Store(Settings.load({"redis_url": pair.url, "namespace": "system"})) as store:
             nudges = store.nudges()
             assert await anext(nudges) is None
             await asyncio.to_thread(pair.fail_over)
             pair.abandon_replica()
-            async with asyncio.timeout(SOON):
+            async with asyncio.timeout(PATIENCE):
                 assert await anext(nudges) is None  # subscribed again
 
     asyncio.run(main())

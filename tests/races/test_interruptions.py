@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from tests.races.conftest import Place
 
+pytestmark = pytest.mark.connections
+
 
 def test_a_reply_that_was_not_read_answers_no_later_question(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     """The moment between sending and reading is too short to hit with a signal; here it is hit for sure."""

@@ -17,27 +17,37 @@ import pytest
 from konductor_core.client import Konductor
 from konductor_core.drivers import threads
 from konductor_core.errors import LeaseLost, NotHolder, Unavailable
+from konductor_core.flows import leases
 from konductor_core.flows.permits import Released
 from konductor_core.settings.config import Settings
 from konductor_core.values.clock import boottime
+from tests.support.clocks import SteppedClock
 from tests.support.proxy import Proxy
-from tests.support.servers import KINDS, Kind, free_port, full_of_threads, until
+from tests.support.servers import PATIENCE, free_port, full_of_threads, until
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.drivers.server import Single
     from konductor_core.drivers.servers import Cluster
-    from tests.conftest import FreshServer
     from tests.races.conftest import Place
     from tests.support.servers import Server
 
-TTL = 0.5
+TTL = 3600.0
+"""Seconds. Only the test's `clock` makes them pass."""
 
 
-def expire_unless_renewed(seconds: float = 3 * TTL) -> None:
-    """Let time pass, and nothing else: several TTLs."""
-    threading.Event().wait(seconds)
+def signal_during_renewal(proxy: Proxy) -> None:
+    """Withhold the reply to the next renewal, and send SIGUSR1 to this thread once Redis has that renewal."""
+    thread = threading.get_ident()
+
+    def send() -> None:
+        until(lambda: proxy.seen("permit_renew"), "it renews")
+        signal.pthread_kill(thread, signal.SIGUSR1)
+
+    proxy.swallow_reply("permit_renew")
+    threading.Thread(target=send).start()
 
 
 def holders(k: Konductor) -> list[str]:
@@ -51,9 +61,9 @@ def k(any_server: Server) -> Iterator[Konductor]:
         yield konductor
 
 
-def test_a_renewed_lease_is_kept_over_several_ttls(k: Konductor) -> None:
+def test_a_renewed_lease_is_kept_over_several_ttls(k, clock):
     with k.semaphore("one").acquire(ttl=TTL, renew=True, holder="a") as lease:
-        expire_unless_renewed()
+        clock.outlast(TTL)
         assert holders(k) == ["a"]
         assert k.semaphore("one").status().holders[0].token == lease.token
         assert not lease.lost.is_set()
@@ -61,11 +71,12 @@ def test_a_renewed_lease_is_kept_over_several_ttls(k: Konductor) -> None:
     assert holders(k) == []
 
 
-def test_loss_is_said_once_the_server_says_so(k: Konductor) -> None:
+def test_loss_is_said_once_the_server_says_so(k, clock):
     said: list[int] = []
     lease = k.semaphore("one").acquire(ttl=TTL, renew=True, holder="a", on_lost=lambda lost: said.append(lost.token))
     k.semaphore("one").force_release("a")
-    assert lease.lost.wait(TTL)
+    clock.advance(TTL / 2)
+    assert lease.lost.wait(PATIENCE)
     until(lambda: said, "the loss is said")
     assert said == [lease.token]
     assert lease.expires_in == 0
@@ -73,21 +84,20 @@ def test_loss_is_said_once_the_server_says_so(k: Konductor) -> None:
         pass
 
 
-def test_a_release_ends_the_renewals_first(k: Konductor) -> None:
-    threads = _thread._count()
+def test_a_release_ends_the_renewals_first(k, clock):
     lease = k.semaphore("one").acquire(ttl=TTL, renew=True)
-    until(lambda: k.semaphore("one").status().counters["renewals"], "it was renewed once")
-    assert _thread._count() == threads + 1
+    clock.outlast(TTL)
+    assert not lease._renewal.ended.is_set()
     assert lease.release() is Released.RELEASED
-    until(lambda: _thread._count() == threads, "the thread has ended")
+    until(lease._renewal.ended.is_set, "the thread has ended")
     assert lease.release() is Released.NOT_HELD
     assert not lease.lost.is_set()
 
 
-def test_a_renewed_lease_may_be_given_a_shorter_ttl(k: Konductor) -> None:
-    with k.semaphore("one").acquire(ttl="30s", renew=True, holder="a") as lease:
+def test_a_renewed_lease_may_be_given_a_shorter_ttl(k, clock):
+    with k.semaphore("one").acquire(ttl=10 * TTL, renew=True, holder="a") as lease:
         lease.renew(TTL)
-        expire_unless_renewed()
+        clock.outlast(TTL)
         assert holders(k) == ["a"]
         assert lease.ttl_ms == TTL * 1000
         assert not lease.lost.is_set()
@@ -105,16 +115,17 @@ def test_redis_ends_no_lease_before_its_holder_does(k: Konductor) -> None:
                 assert held._hold.deadline + ahead < shown.expires_ms / 1000
 
 
-def test_renewals_by_hand_and_by_the_clock_do_not_disagree(k: Konductor) -> None:
+def test_renewals_by_hand_and_by_the_clock_do_not_disagree(k, clock):
     """In any order of renewals, the expiry that the holder knows is never later than the server's."""
-    with k.semaphore("one").acquire(ttl="100ms", renew=True, holder="a") as lease:
+    with k.semaphore("one").acquire(ttl=TTL, renew=True, holder="a") as lease:
         for number in range(30):
-            lease.renew("10s" if number % 2 else "100ms")
-            left_ms = (k.semaphore("one").status().holders[0].expires_ms or 0) - k.semaphore("one").status().now_ms
-            assert lease.expires_in * 1000 <= left_ms + 50
-        lease.renew("10s")
-        expire_unless_renewed(0.3)
-        assert lease.expires_in > 5
+            lease.renew(100 * TTL if number % 2 else TTL)
+            if number % 2 == 0:
+                clock.advance(TTL / 2)  # a renewal in the background is due now
+            deadline = lease._hold.deadline + time.time() - boottime()  # noqa: TID251 - the server's clock
+            assert deadline < k.semaphore("one").status().holders[0].expires_ms / 1000 + 1
+        clock.advance(3 * TTL)
+        assert lease.expires_in > 50 * TTL
         assert holders(k) == ["a"]
 
 
@@ -140,15 +151,15 @@ def test_threads_may_share_a_guard(k: Konductor) -> None:
 
     def use() -> None:
         with guard as lease:
-            both.wait(10)
+            both.wait(PATIENCE)
             tokens.append(lease.token)
-            both.wait(10)
+            both.wait(PATIENCE)
 
     threads = [threading.Thread(target=use) for _ in range(2)]
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(10)
+        thread.join(PATIENCE)
     assert len(set(tokens)) == 2
     assert holders(k) == []
 
@@ -159,7 +170,7 @@ def test_threads_exclude_each_other(k: Konductor) -> None:
 
     def use(number: int) -> None:
         for _ in range(10):
-            with k.semaphore("one").acquire(ttl="5s", renew=True, timeout=30):
+            with k.semaphore("one").acquire(ttl=TTL, renew=True, timeout=30):
                 inside.append(number)
                 crowds.append(len(inside))
                 inside.remove(number)
@@ -176,10 +187,10 @@ def test_processes_of_one_host_exclude_each_other(place: Place) -> None:
     """With the library's default holder, and with renewals going on."""
     place.k.semaphore("one").define(permits=1)
     first, second = place.crew.start(), place.crew.start()
-    one = first.ask("acquire", "held", name="one", ttl=TTL, renew=True)
-    second.tell("acquire", name="one", ttl=TTL, renew=True)
+    one = first.ask("acquire", "held", name="one", ttl="3s", renew=True)
+    second.tell("acquire", name="one", ttl="3s", renew=True)
     second.hear_text("position 1")
-    expire_unless_renewed()
+    until(lambda: place.k.semaphore("one").status().counters["renewals"], "the first one renews")
     assert holders(place.k) == [one["holder"]]
     first.ask("release", "released")
     two = second.hear("held")
@@ -187,11 +198,14 @@ def test_processes_of_one_host_exclude_each_other(place: Place) -> None:
     assert two["token"] > one["token"]
 
 
-def test_closing_ends_the_renewals(any_server: Server, k: Konductor) -> None:
+def test_closing_ends_the_renewals(any_server, k, clock):
     with Konductor(any_server.url, namespace=k.namespace) as other:
         lease = other.semaphore("one").acquire(ttl=TTL, renew=True, holder="a")
     assert holders(k) == ["a"]
-    until(lambda: holders(k) == [], "the lease ends by itself", timeout=5)
+    clock.advance(TTL / 2)
+    until(lambda: 0 < clock.pause_left <= leases.RETRY, "a renewal has failed")
+    clock.advance(TTL)
+    assert holders(k) == []
     until(lease.lost.is_set, "its holder knows")
     assert lease.expires_in == 0
 
@@ -228,7 +242,7 @@ def test_without_a_thread_to_renew_it_a_lease_is_given_back(k: Konductor, monkey
     assert holders(k) == []
 
 
-def test_a_lease_is_renewed_as_soon_as_a_thread_can_start(k: Konductor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lease_is_renewed_as_soon_as_a_thread_can_start(k, clock, monkeypatch):
     refused = []
 
     def no_more(*arguments: object) -> None:
@@ -238,24 +252,25 @@ def test_a_lease_is_renewed_as_soon_as_a_thread_can_start(k: Konductor, monkeypa
     k.semaphore("one").acquire(ttl="30s", renew=True).release()
     with monkeypatch.context() as patch:
         patch.setattr(_thread, "start_new_thread", no_more)
-        lease = k.semaphore("one").acquire(ttl="1s", renew=True)
+        lease = k.semaphore("one").acquire(ttl=TTL, renew=True)
+        clock.advance(TTL / 2)
         until(lambda: len(refused) >= 2, "it was tried again")
     until(lambda: k.semaphore("one").status().counters["renewals"] > 0, "it is renewed")
     assert not lease.lost.is_set()
     lease.release()
 
 
-def test_a_lease_is_kept_over_a_lost_connection_although_no_thread_can_start(any_server: Server, k: Konductor) -> None:
-    lease = k.semaphore("one").acquire(ttl="1s", renew=True)
-    until(lambda: k.semaphore("one").status().counters["renewals"] > 0, "it is renewed")
+def test_a_lease_is_kept_over_a_lost_connection_although_no_thread_can_start(any_server, k, clock):
+    lease = k.semaphore("one").acquire(ttl=TTL, renew=True)
+    clock.outlast(TTL)
     with full_of_threads(), any_server.client() as client:
         client.client_kill_filter(_type="normal", skipme=True)
-        expire_unless_renewed(2)
+        clock.outlast(TTL)
     assert not lease.lost.is_set()
     lease.release()
 
 
-def test_a_renewal_by_hand_that_a_signal_interrupts_leaves_the_lease_renewed(any_server: Server, k: Konductor) -> None:
+def test_a_renewal_by_hand_that_a_signal_interrupts_leaves_the_lease_renewed(any_server, k, clock):
     class EnoughError(Exception):
         """Raised by a signal."""
 
@@ -265,13 +280,12 @@ def test_a_renewal_by_hand_that_a_signal_interrupts_leaves_the_lease_renewed(any
     before = signal.signal(signal.SIGUSR1, strike)
     try:
         with Proxy(any_server) as proxy, Konductor(proxy.url, namespace="races") as slow:
-            lease = slow.semaphore("one").acquire(ttl=1.5, renew=True, holder="a")
-            proxy.freeze()
-            threading.Timer(0.2, os.kill, (os.getpid(), signal.SIGUSR1)).start()
+            lease = slow.semaphore("one").acquire(ttl=TTL, renew=True, holder="a")
+            signal_during_renewal(proxy)
             with pytest.raises(EnoughError):
                 lease.renew()
             proxy.heal()
-            expire_unless_renewed(3)
+            clock.outlast(TTL)
             assert holders(k) == ["a"]
             assert lease.expires_in > 0
             lease.release()
@@ -287,13 +301,12 @@ def test_a_signal_handler_may_renew_a_lease_during_its_renewal(
         lease = slow.semaphore("one").acquire(ttl="30s", renew=renew, holder="a")
 
         def strike(*_: object) -> None:
-            proxy.heal()
             lease.renew(ttl="1m")
+            proxy.cut()  # the interrupted call is repeated
 
         before = signal.signal(signal.SIGUSR1, strike)
         try:
-            proxy.freeze()
-            threading.Timer(0.2, os.kill, (os.getpid(), signal.SIGUSR1)).start()
+            signal_during_renewal(proxy)
             lease.renew()
         finally:
             signal.signal(signal.SIGUSR1, before)
@@ -308,7 +321,7 @@ def test_a_forked_child_cannot_touch_the_lease_of_its_parent(k: Konductor, *, re
     if child == 0:
         code = 1
         try:
-            signal.alarm(10)
+            signal.alarm(int(PATIENCE))
             for use in (lease.release, lease.renew, lambda: lease.lost):
                 with pytest.raises(NotHolder, match="held by another process"):
                     use()
@@ -327,7 +340,7 @@ def test_a_forked_child_has_connections_of_its_own(k: Konductor) -> None:
     if child == 0:
         code = 1
         try:
-            with k.semaphore("two").acquire(ttl="30s", timeout=10, renew=True):
+            with k.semaphore("two").acquire(ttl="30s", timeout=PATIENCE, renew=True):
                 code = 0
         finally:
             os._exit(code)
@@ -356,25 +369,26 @@ def test_a_child_that_was_forked_while_its_parent_asked_for_the_slots_of_a_clust
         with cluster._lock:
             child = os.fork()
             if child == 0:
-                signal.alarm(10)
+                signal.alarm(int(PATIENCE))
                 with pytest.raises(Unavailable, match="cannot be reached"):
                     k.semaphore("one").status()
                 os._exit(0)
         assert os.waitpid(child, 0)[1] == 0
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_a_renewed_lease_outlives_a_crash_of_a_server_that_keeps_a_log(fresh_server: FreshServer, kind: Kind) -> None:
+@pytest.mark.parametrize("kind", SERVERS)
+def test_a_renewed_lease_outlives_a_crash_of_a_server_that_keeps_a_log(fresh_server, kind, monkeypatch):
     server = fresh_server(kind, options={"appendonly": "yes", "appendfsync": "always"})
-    with Konductor(server.url, namespace="races") as k:
+    with Konductor(server.url, namespace="races") as k, server.client() as client:
+        clock = SteppedClock(monkeypatch, client)
         k.semaphore("one").define(permits=1)
-        with k.semaphore("one").acquire(ttl="3s", renew=True, holder="a") as lease:
-            until(lambda: k.semaphore("one").status().counters["renewals"], "it was renewed once")
+        with k.semaphore("one").acquire(ttl=TTL, renew=True, holder="a") as lease:
+            clock.outlast(TTL)
             server.kill()
-            expire_unless_renewed(0.5)
+            clock.suspend(TTL / 2)
+            until(lambda: 0 < clock.pause_left <= leases.RETRY, "a renewal has failed")
             server.start()
-            before = k.semaphore("one").status().counters["renewals"]
-            until(lambda: k.semaphore("one").status().counters["renewals"] > before, "it is renewed again")
+            until(lambda: lease.expires_in > 0.9 * TTL, "it is renewed again")
             assert holders(k) == ["a"]
             assert not lease.lost.is_set()
 

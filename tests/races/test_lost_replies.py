@@ -14,6 +14,7 @@ from tests.support.checker import check_permits
 from tests.support.checker_clients import check_barrier
 from tests.support.history import Recorder, stream_of
 from tests.support.proxy import Proxy
+from tests.support.tiers import extended
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -48,7 +49,7 @@ class Line:
             return recorder.complete()
 
 
-@pytest.fixture(params=["cut-redis", "cut-valkey", "swallow-valkey"])
+@pytest.fixture(params=[extended("cut-redis"), "cut-valkey", "swallow-valkey"])
 def line(request: pytest.FixtureRequest) -> Iterator[Line]:
     loss, kind = request.param.split("-")
     server: Server = request.getfixturevalue(f"{kind}_server")

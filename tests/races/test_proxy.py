@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
     from tests.support.servers import Server
 
+pytestmark = pytest.mark.connections
+
 
 @pytest.fixture
 def proxy(any_server: Server) -> Iterator[Proxy]:

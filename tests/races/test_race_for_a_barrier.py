@@ -12,7 +12,7 @@ import pytest
 
 from konductor_core import AsyncKonductor, Konductor, WaitTimeout
 from tests.support.checker_clients import check_barrier
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Place
@@ -22,6 +22,7 @@ WAITERS = 20
 KILLED = 15
 
 
+@pytest.mark.extended
 def test_it_opens_once_and_all_who_wait_return(place: Place) -> None:
     barrier, chance = place.k.barrier("all"), random.Random(3)
     barrier.define(expected=ARRIVALS, timeout="2m")
@@ -41,7 +42,7 @@ def test_it_opens_once_and_all_who_wait_return(place: Place) -> None:
             assert waiter.hear("opened")["cycle"] == 1
         assert not stopped.over.is_set()
         stopped.go_on()
-        stopped.hear("opened", timeout=2)
+        stopped.hear("opened")
         until(lambda: sum(line["op"] == "arrived" for line in place.crew.lines()) >= ARRIVALS, "all have arrived")
         events = recorder.complete()
     assert check_barrier(events, place.crew.lines(), ARRIVALS) == []
@@ -69,12 +70,12 @@ def test_threads_and_tasks_of_one_process_arrive_under_ids_of_their_own(place: P
     barrier.define(expected=3, cyclic=True)
     with ThreadPoolExecutor(3) as pool:
         for cycle in (1, 2):
-            arrivals = [pool.submit(barrier.arrive_and_wait, timeout="10s") for _ in range(3)]
+            arrivals = [pool.submit(barrier.arrive_and_wait, timeout=PATIENCE) for _ in range(3)]
             assert [each.result().cycle for each in arrivals] == [cycle] * 3
 
     async def main() -> None:
         async with AsyncKonductor(settings=place.k.settings) as k:
-            opened = await asyncio.gather(*(k.barrier("crowd").arrive_and_wait(timeout="10s") for _ in range(3)))
+            opened = await asyncio.gather(*(k.barrier("crowd").arrive_and_wait(timeout=PATIENCE) for _ in range(3)))
             assert [each.cycle for each in opened] == [3] * 3
 
     asyncio.run(main())

@@ -6,6 +6,8 @@ import random
 import threading
 from typing import TYPE_CHECKING
 
+import pytest
+
 from tests.support.checker_latches import check_gate
 from tests.support.history import server_ahead_ms
 from tests.support.servers import until
@@ -14,6 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from tests.races.conftest import Place
+
+pytestmark = pytest.mark.extended
+
 
 ROUNDS = 4
 LOOKERS = 3

@@ -6,6 +6,8 @@ import random
 import threading
 from typing import TYPE_CHECKING
 
+import pytest
+
 from tests.races.test_race_for_permits import FOREVER_MS
 from tests.support.checker import Rules, check_permits
 from tests.support.checker_latches import check_completions
@@ -13,6 +15,9 @@ from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Place
+
+pytestmark = pytest.mark.extended
+
 
 RUNNERS = 16
 ROUNDS = 2

@@ -4,24 +4,28 @@ from __future__ import annotations
 
 import itertools
 import random
-import time
 from typing import TYPE_CHECKING, Any
+
+import pytest
 
 from tests.races.conftest import NAMESPACE
 from tests.races.test_race_for_permits import FOREVER_MS, holder_of, victim_among
 from tests.scripts.audit import keys_without_ttl
-from tests.scripts.clock import AgeingClock
 from tests.support.checker import LATE_MS, Rules, check_permits
+from tests.support.clocks import AgeingClock
 from tests.support.history import Event, server_ms, stream_of
-from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place
     from tests.races.crew import Worker
 
+pytestmark = pytest.mark.extended
+
+
 RACERS = 40
 KEYS = 200
-SECONDS = 4.0
+GRANTS = 80
+"""Grants between two kills."""
 KILLS = 8
 
 
@@ -29,24 +33,23 @@ def test_each_key_has_one_holder_while_racers_are_killed_and_then_all_vanish(pla
     table, chance = place.k.mutex("table"), random.Random(13)
     table.define(ttl="500ms", keyed=True, key_ttl="2m")
     away: dict[str, list[tuple[int, int]]] = {}
-    numbers, start = itertools.count(), time.monotonic()
+    numbers = itertools.count()
 
     def race() -> Worker:
-        number, left = next(numbers), start + SECONDS - time.monotonic()
-        options = {"name": "table", "keys": KEYS, "base": f"racer-{number}", "seed": number, "seconds": left}
+        number = next(numbers)
+        options = {"name": "table", "keys": KEYS, "base": f"racer-{number}", "seed": number}
         return place.crew.start("compete_for_keys", **options)
 
     racing = [race() for _ in range(RACERS)]
     for number in range(KILLS):
-        moment = start + (number + 1) * SECONDS / (KILLS + 2)
-        until(lambda: time.monotonic() >= moment, "it is time for the next kill")  # noqa: B023 - used at once
+        place.crew.await_grants(GRANTS)
         victim = victim_among(racing, chance, holding=bool(number % 2))
         before = server_ms(place.client)
         victim.kill()
         away[holder_of(victim)] = [(before, FOREVER_MS)]
         racing[racing.index(victim)] = race()
-    for racer in racing:
-        assert racer.over.wait(30), "a racer never came to its end"
+    place.crew.await_grants(GRANTS)
+    place.crew.finish()
 
     slow, grants = lag.worst_ms, 0
     for key in range(KEYS):

@@ -22,8 +22,12 @@ if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place
     from tests.races.crew import Worker
 
+pytestmark = pytest.mark.extended
+
+
 RACERS = 20
-SECONDS = 3.0
+GRANTS = 10
+"""Grants between two kills."""
 KILLS = 4
 ALL = MODE_PERMITS["write"]
 
@@ -40,27 +44,25 @@ def test_a_lock_is_held_by_one_or_by_readers_alone_while_racers_are_killed(kind:
     away: dict[str, list[tuple[int, int]]] = {}
     killed: dict[str, float] = {}
     numbers = itertools.count()
-    start = time.monotonic()
 
     def race() -> Worker:
-        number, left = next(numbers), start + SECONDS - time.monotonic()
+        number = next(numbers)
         base, ref = f"racer-{number}", f"{kind}/dock"
-        options = {"base": base, "seed": number, "seconds": left, "amounts": amounts, "priorities": priorities}
+        options = {"base": base, "seed": number, "amounts": amounts, "priorities": priorities}
         return place.crew.start("compete", name=ref, **options)
 
     with place.record("dock", kind) as recorder:
         racing = [race() for _ in range(RACERS)]
-        for number in range(KILLS):
-            moment = start + (number + 1) * SECONDS / (KILLS + 2)
-            until(lambda: time.monotonic() >= moment, "it is time for the next kill")  # noqa: B023 - used at once
+        for _ in range(KILLS):
+            place.crew.await_grants(GRANTS)
             victim = victim_among(racing, chance, holding=True)
             before = server_ms(place.client)
             victim.kill()
             away[holder_of(victim)] = [(before, FOREVER_MS)]
             killed[holder_of(victim)] = time.monotonic()
             racing[racing.index(victim)] = race()
-        for racer in racing:
-            assert racer.over.wait(30), "a racer never came to its end"
+        place.crew.await_grants(GRANTS)
+        place.crew.finish()
         handle.take(total, timeout=20).release()
         events = recorder.complete()
 

@@ -7,22 +7,27 @@ import random
 import time
 from typing import TYPE_CHECKING
 
+import pytest
+
 from tests.support.checker import LATE_MS, Rules, check_permits
 from tests.support.checker_clients import check_beliefs
 from tests.support.history import server_ms
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place
     from tests.races.crew import Worker
 
+pytestmark = pytest.mark.extended
+
+
 RACERS = 40
 PERMITS = 7
-SECONDS = 4.5
+GRANTS = 25
+"""Grants between two kills."""
 KILLS = 12
 WAITERS_KILLED = 3
 """Of the first victims. Each costs a claim window, in which its grant blocks permits."""
-CLAIM_MS = 5_000
 FOREVER_MS = 1 << 52
 
 
@@ -49,25 +54,23 @@ def test_never_more_than_the_permits_live_while_racers_are_killed(place: Place, 
     killed: dict[str, float] = {}
     numbers = itertools.count()
 
-    def race(seconds: float) -> Worker:
+    def race() -> Worker:
         number = next(numbers)
-        return place.crew.start("compete", name="dock", base=f"racer-{number}", seed=number, seconds=seconds)
+        return place.crew.start("compete", name="dock", base=f"racer-{number}", seed=number)
 
     with place.record("dock") as recorder:
-        racing = [race(SECONDS) for _ in range(RACERS)]
-        start = time.monotonic()
+        racing = [race() for _ in range(RACERS)]
         for number in range(KILLS):
-            moment = start + (number + 1) * SECONDS / (KILLS + 2)
-            until(lambda: time.monotonic() >= moment, "it is time for the next kill")  # noqa: B023 - used at once
+            place.crew.await_grants(GRANTS)
             victim = victim_among(racing, chance, holding=number >= WAITERS_KILLED)
             before = server_ms(place.client)
             victim.kill()
             away[holder_of(victim)] = [(before, FOREVER_MS)]
             killed[holder_of(victim)] = time.monotonic()
-            racing[racing.index(victim)] = race(start + SECONDS - time.monotonic())
-        for racer in racing:
-            assert racer.over.wait(30), "a racer never came to its end"
-        with semaphore.acquire(permits=PERMITS, timeout=WAITERS_KILLED * CLAIM_MS / 1000):
+            racing[racing.index(victim)] = race()
+        place.crew.await_grants(GRANTS)
+        place.crew.finish()
+        with semaphore.acquire(permits=PERMITS, timeout=PATIENCE):
             pass
         events = recorder.complete()
 

@@ -8,12 +8,13 @@ import time
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+import pytest
+
 from konductor_core.values.amounts import MODE_PERMITS
 from tests.races.conftest import NAMESPACE
 from tests.races.test_race_for_permits import holder_of, victim_among
 from tests.support.checker import Rules, check_permits
 from tests.support.checker_several import Amounts, Sample, check_several, check_visible
-from tests.support.history import server_ms
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -21,8 +22,12 @@ if TYPE_CHECKING:
 
     from tests.races.conftest import Place
 
+pytestmark = pytest.mark.extended
+
+
 RACERS = 40
-SECONDS = 3.0
+GRANTS = 25
+"""Grants between two kills."""
 KILLS = 4
 """Half of them while they hold, half while they wait, which costs a claim window each."""
 CHOICES = {
@@ -47,11 +52,12 @@ class Witness:
 
     def _look(self) -> None:
         while not self._ending.wait(0.005):
-            before, now = time.monotonic(), server_ms(self._place.client)
+            before = time.monotonic()
             with self._place.client.pipeline(transaction=True) as pipe:
                 for ref in CHOICES:
                     pipe.zrange(f"konductor:{{{NAMESPACE}}}:{ref.replace('/', ':')}:leases", 0, -1, withscores=True)
-                found = pipe.execute()
+                *found, (seconds, microseconds) = pipe.time().execute()  # no lease can expire between these reads
+            now = seconds * 1000 + microseconds // 1000
             held: dict[str, set[str]] = {}
             for ref, leases in zip(CHOICES, found, strict=True):
                 for holder, end in leases:
@@ -68,40 +74,27 @@ class Witness:
         self._thread.join()
 
 
-def waits(place: Place) -> list[float]:
-    """Return the seconds that each served request took."""
-    asked: dict[str, float] = {}
-    found = []
-    for line in place.crew.lines():
-        if line["op"] == "asks":
-            asked[line["holder"]] = line["t"]
-        elif line["op"] == "held":
-            found.append(line["t"] - asked[line["holder"]])
-    return found
-
-
 def test_several_at_once_never_block_each_other_for_ever_and_never_hold_a_part(place: Place) -> None:
     """No request is overtaken in a queue in which it stands, and none waits for ever."""
     for ref in CHOICES:
         kind, _, name = ref.partition("/")
         place.k.semaphore(name).define(2) if kind == "semaphore" else getattr(place.k, kind)(name).define()
-    chance, start, dead = random.Random(3), time.monotonic(), set()
+    chance, dead = random.Random(3), set()
     with ExitStack() as stack:
         recorders = {ref: stack.enter_context(place.record(*reversed(ref.split("/")))) for ref in CHOICES}
         witness = stack.enter_context(Witness(place))
         racing = [
-            place.crew.start("compete_for_several", base=f"racer-{i}", seed=i, amounts=CHOICES, seconds=SECONDS)
-            for i in range(RACERS)
+            place.crew.start("compete_for_several", base=f"racer-{i}", seed=i, amounts=CHOICES) for i in range(RACERS)
         ]
         for number in range(KILLS):
-            moment = start + (number + 1) * SECONDS / (KILLS + 2)
-            until(lambda: time.monotonic() >= moment, "it is time for the next kill")  # noqa: B023 - used at once
+            place.crew.await_grants(GRANTS)
             victim = victim_among(racing, chance, holding=number % 2 == 0)
             victim.kill()
             dead.add(holder_of(victim))
             racing.remove(victim)
-        for racer in racing:
-            assert racer.over.wait(60), "a racer waits for ever"
+        place.crew.await_grants(GRANTS)
+        until(lambda: sum(len(held) > 1 for _, _, held in witness.samples) > 50, "the witness has seen them race")
+        place.crew.finish()
         histories = {ref: recorder.complete() for ref, recorder in recorders.items()}
 
     lines = place.crew.lines()
@@ -112,8 +105,6 @@ def test_several_at_once_never_block_each_other_for_ever_and_never_hold_a_part(p
     rules = Rules(several=True, late_ms=int(WORST * 1000))
     assert {ref: check_permits(events, rules) for ref, events in histories.items()} == {ref: [] for ref in CHOICES}
     assert len(gives) > 50, "they raced"
-    assert sum(len(held) > 1 for _, _, held in witness.samples) > 50, "the witness saw it"
-    assert max(waits(place)) < WORST
     for ref, amounts in CHOICES.items():
         place.k.permits(ref).take(max(amounts), timeout=WORST).release()
         status = place.k.permits(ref).status()

@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from tests.races.conftest import Place
     from tests.support.history import Event
 
+pytestmark = pytest.mark.extended
+
+
 RACERS = 40
 STARTS = int(os.environ.get("KONDUCTOR_STARTS", "800"))
 PERMITS = max(100, STARTS // 100)

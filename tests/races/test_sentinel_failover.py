@@ -12,7 +12,7 @@ from konductor_core.drivers.threads import Flag
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
 from tests.support.sentinels import SERVICE, SentinelSet
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 
 @pytest.fixture
@@ -68,20 +68,29 @@ def subscribers(sentinels):
         return sum(each["sub"] == "1" for each in client.client_list())
 
 
+def never_demoted(master):
+    """Refuse the Sentinel's command that would make it a replica, and with that close its connections."""
+    with master.client() as client:
+        client.execute_command("ACL", "SETUSER", "default", "-replicaof", "-slaveof")
+    return master
+
+
 def callers(server):
     with server.client(decode_responses=True) as client:
         return sum(each["cmd"] in {"fcall", "blpop"} for each in client.client_list())
 
 
 def test_after_a_planned_failover_an_old_and_a_new_client_do_not_both_hold(sentinels, lock):
-    former = sentinels.master
-    until(lambda: subscribers(sentinels), "the client listens", timeout=5)
+    former = never_demoted(sentinels.master)
+    until(lambda: subscribers(sentinels), "the client listens")
     sentinels.failover()
-    until(lambda: not callers(former), "the client has left the former master", timeout=5)
+    until(lambda: not callers(former), "the client has left the former master")
     with Konductor(sentinels.url, namespace="races") as new, new.mutex("m").lock(), pytest.raises(WouldBlock):
         lock(timeout=0)
 
 
+@pytest.mark.usefixtures("no_heartbeat")
+@pytest.mark.extended
 def test_a_waiter_that_is_blocked_on_a_silent_master_moves_at_the_announcement(sentinels, lock):
     with Konductor(sentinels.url, namespace="races") as other, ThreadPoolExecutor() as pool:
         held = other.mutex("m").lock()
@@ -90,24 +99,25 @@ def test_a_waiter_that_is_blocked_on_a_silent_master_moves_at_the_announcement(s
         sentinels.sever()
         sentinels.master.pause()
         held.release()  # outlasts the failover
-        until(waiter.done, "the waiter holds, long before its next heartbeat", timeout=10)
+        until(waiter.done, "the waiter holds")
         assert waiter.result().token > held.token
 
 
 def test_the_subscription_ends_with_the_client(sentinels):
     with Konductor(sentinels.url, namespace="races") as k:
         k.mutex("m").status()
-        until(lambda: subscribers(sentinels), "the client listens", timeout=5)
-    until(lambda: not subscribers(sentinels), "it has left", timeout=5)
+        until(lambda: subscribers(sentinels), "the client listens")
+    until(lambda: not subscribers(sentinels), "it has left")
 
 
+@pytest.mark.extended
 def test_a_client_that_may_not_subscribe_asks_for_the_master(sentinels, lock):
     with sentinels.sentinel.client() as client:
         client.execute_command("ACL", "SETUSER", "default", "-subscribe")
         client.execute_command("CLIENT", "KILL", "TYPE", "pubsub")
-    former = sentinels.master
+    former = never_demoted(sentinels.master)
     sentinels.failover()
-    until(lambda: not callers(former), "the client has left the former master", timeout=8)
+    until(lambda: not callers(former), "the client has left the former master")
     assert lock(timeout=0).token
 
 
@@ -133,10 +143,11 @@ def test_a_wait_outlasts_a_replica_that_does_not_acknowledge(sentinels):
 
 @pytest.mark.parametrize("is_existing", [False, True])
 @pytest.mark.parametrize("refusal", [("min-replicas-to-write", "1"), ("replicaof", "127.0.0.1 1")])
+@pytest.mark.extended
 def test_a_sentinel_that_is_cut_off_with_a_former_master_is_passed_over(sentinels, fresh_server, refusal, is_existing):
     former = fresh_server(tcp=True, options=dict([refusal]))
     stale = fresh_server(sentinel=True, options={"sentinel": f"monitor {SERVICE} 127.0.0.1 {former.port} 2"})
     existing = redis.Sentinel([("127.0.0.1", each.port) for each in (stale, sentinels.sentinel)]).master_for(SERVICE)
     url = sentinels.url.replace("://", f"://127.0.0.1:{stale.port},")
     with Konductor(existing if is_existing else url, namespace="races") as k:
-        assert k.mutex("m").lock(timeout=3).token
+        assert k.mutex("m").lock(timeout=PATIENCE).token

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,7 +30,7 @@ def sleep_for(monkeypatch: pytest.MonkeyPatch) -> Callable[[float], None]:
     return sleep_for
 
 
-def test_after_a_sleep_longer_than_its_ttl_a_lease_is_lost_within_a_second(
+def test_after_a_sleep_longer_than_its_ttl_a_lease_is_lost_before_its_next_renewal(
     any_server: Server, sleep_for: Callable[[float], None]
 ) -> None:
     with Konductor(any_server.url, namespace="races") as k:
@@ -37,10 +38,10 @@ def test_after_a_sleep_longer_than_its_ttl_a_lease_is_lost_within_a_second(
         renewed, plain = (k.semaphore("one").acquire(ttl="30m", renew=renew) for renew in (True, False))
         sleep_for(HOUR)
         assert (renewed.expires_in, plain.expires_in) == (0, 0)
-        assert renewed.lost.wait(1)
+        assert renewed.lost.wait(PATIENCE)
 
 
-def test_a_task_learns_within_a_second_that_the_machine_slept_over_its_lease(
+def test_a_task_learns_before_its_next_renewal_that_the_machine_slept_over_its_lease(
     any_server: Server, sleep_for: Callable[[float], None]
 ) -> None:
     async def main() -> None:
@@ -50,7 +51,7 @@ def test_a_task_learns_within_a_second_that_the_machine_slept_over_its_lease(
             await asyncio.sleep(0)
             sleep_for(HOUR)
             assert lease.expires_in == 0
-            async with asyncio.timeout(1):
+            async with asyncio.timeout(PATIENCE):
                 await lease.lost.wait()
 
     asyncio.run(main())

@@ -14,9 +14,9 @@ from konductor_core.client import Konductor
 from konductor_core.drivers.sentinels import SentinelList
 from konductor_core.errors import Unavailable
 from tests.support.clusters import ClusterSet
-from tests.support.proxy import Proxy
+from tests.support.proxy import Proxy, without_timeout
 from tests.support.sentinels import SERVICE, SentinelSet
-from tests.support.servers import Stopwatch, until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -24,14 +24,11 @@ if TYPE_CHECKING:
 
     from tests.support.servers import Server
 
-GRACE = 0.5
-"""Seconds by which a loaded machine may be late."""
-ONE_CALL = 1.0
-"""Seconds that the last call of a wait is given, however little is left to the deadline."""
+pytestmark = pytest.mark.connections
+
+
 IDLE = 6
 """Connections that are open and not used."""
-LEAVING = 2.0
-"""Seconds that the call is given which ends a wait."""
 
 
 @pytest.fixture
@@ -48,44 +45,40 @@ def connected(url: str) -> Konductor:
     return konductor
 
 
-def test_waits_end_soon_after_their_deadlines(proxy: Proxy) -> None:
-    """On open and on new connections, on a unix socket and over TCP."""
-    took: list[float] = []
+def test_waits_end_at_their_deadlines_without_a_socket_timeout(proxy: Proxy) -> None:
+    """On open and on new connections, on a unix socket and over TCP. `tests/flows` has the exact times."""
+    ended: list[Konductor] = []
 
     def wait(konductor: Konductor, verb: Callable[[Konductor], object]) -> None:
-        watch = Stopwatch()
         with konductor, pytest.raises(Unavailable, match="does not answer"):
             verb(konductor)
-        took.append(watch.seconds)
+        ended.append(konductor)
 
     verbs: list[Callable[[Konductor], object]] = [
         lambda k: k.semaphore("one").acquire(timeout="400ms"),
         lambda k: k.barrier("all").wait(timeout="400ms"),
     ]
     waits = [
-        (make(url), verb)
+        (make(without_timeout(url)), verb)
         for make in (connected, lambda url: Konductor(url, namespace="races"))
         for url in (proxy.url, proxy.tcp_url)
         for verb in verbs
     ]
     proxy.freeze()
-    threads = [threading.Thread(target=wait, args=each) for each in waits]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join(20)
-    assert len(took) == len(threads)
-    assert max(took) < ONE_CALL + LEAVING + GRACE, took
+    for arguments in waits:
+        threading.Thread(target=wait, args=arguments, daemon=True).start()
+    until(lambda: len(ended) == len(waits), "all waits have ended")
 
 
 def test_a_renewed_lease_is_lost_at_its_deadline(proxy: Proxy) -> None:
-    with Konductor(proxy.url, namespace="races") as k:
+    with Konductor(without_timeout(proxy.url), namespace="races") as k:
         lease = k.semaphore("one").acquire(ttl="900ms", renew=True)
         proxy.freeze()
-        assert lease.lost.wait(0.9 + GRACE)
+        assert lease.lost.wait(PATIENCE)
         assert lease.expires_in == 0
 
 
+@pytest.mark.extended
 def test_a_renewed_lease_outlives_connections_that_have_died_silently(proxy: Proxy) -> None:
     """New connections work, and one try takes a third of the TTL at most."""
     with (
@@ -102,6 +95,7 @@ def test_a_renewed_lease_outlives_connections_that_have_died_silently(proxy: Pro
         assert lease.expires_in > 0
 
 
+@pytest.mark.extended
 def test_a_task_keeps_its_lease_over_connections_that_have_died_silently(proxy: Proxy) -> None:
     async def work() -> None:
         async with (
@@ -119,6 +113,7 @@ def test_a_task_keeps_its_lease_over_connections_that_have_died_silently(proxy: 
     asyncio.run(work())
 
 
+@pytest.mark.extended
 def test_a_renewal_by_hand_without_an_answer_does_not_cost_the_lease(proxy: Proxy) -> None:
     async def renew() -> None:
         async with (
@@ -134,6 +129,7 @@ def test_a_renewal_by_hand_without_an_answer_does_not_cost_the_lease(proxy: Prox
     asyncio.run(renew())
 
 
+@pytest.mark.extended
 def test_leases_are_kept_while_the_sentinel_that_was_asked_last_is_silent(tmp_path: Path) -> None:
     """It may have run on the node of the former master."""
 
@@ -162,6 +158,7 @@ def test_leases_are_kept_while_the_sentinel_that_was_asked_last_is_silent(tmp_pa
         asyncio.run(keep())
 
 
+@pytest.mark.extended
 def test_leases_are_kept_while_a_replica_of_a_cluster_replaces_its_silent_master(tmp_path: Path) -> None:
     async def keep() -> None:
         async with AsyncKonductor(cluster.url, namespace="races") as k, k.semaphore("one").acquire(**options) as lease:

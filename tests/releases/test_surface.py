@@ -14,6 +14,7 @@ from tools.surface.entries import as_text, listed
 
 
 @pytest.mark.server
+@pytest.mark.extended
 def test_no_entry_of_the_public_surface_has_gone():
     gone = listed().difference(*(each.entries() for each in (cluster, library, outputs, programs)))
     assert not gone, as_text(gone)

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.handles._sync.latches import Barrier
     from konductor_core.handles._sync.permits import Semaphore
     from konductor_core.models import Event
-    from tests.scripts.clock import Clock
+    from tests.support.clocks import Clock
 
 __all__ = ["NAMESPACE", "ODD_NAMES", "Bench", "Reply", "Request"]
 

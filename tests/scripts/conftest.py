@@ -9,8 +9,8 @@ import pytest
 
 from konductor_core import Konductor
 from tests.scripts.bench import NAMESPACE, Bench
-from tests.scripts.clock import AgeingClock, FakeClock
-from tests.support.servers import KINDS
+from tests.support.clocks import AgeingClock, FakeClock
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -35,7 +35,7 @@ def _no_pod(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name, raising=False)
 
 
-@pytest.fixture(params=("fakeredis", *KINDS))
+@pytest.fixture(params=("fakeredis", *SERVERS))
 def bench(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, _no_pod: None) -> Iterator[Bench]:
     if request.param == "fakeredis":
         made = fake_bench(monkeypatch)
@@ -53,7 +53,7 @@ def fake(monkeypatch: pytest.MonkeyPatch, _no_pod: None) -> Iterator[Bench]:
         yield made
 
 
-@pytest.fixture(params=KINDS)
+@pytest.fixture(params=SERVERS)
 def real(request: pytest.FixtureRequest, _no_pod: None) -> Iterator[Bench]:
     """Only real servers."""
     made = real_bench(request.getfixturevalue("shared_servers").empty(request.param))

@@ -8,6 +8,7 @@ import pytest
 
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW
+from tests.support.tiers import extended
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench, Request
@@ -114,7 +115,7 @@ def test_a_grant_of_several_objects_is_taken_back_everywhere(bench: Bench) -> No
     assert bench.holders("x") == {}
 
 
-@pytest.mark.parametrize("dead", [30, 300])
+@pytest.mark.parametrize("dead", [30, extended(300)])
 def test_many_ended_waiters_are_skipped_in_few_scripts(fake: Bench, dead: int) -> None:
     """Each script that finds some of them tests twice as many behind."""
     fill(fake)

@@ -14,9 +14,9 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
 from tests.scripts.bench import NAMESPACE, Bench, Request
-from tests.scripts.clock import AgeingClock
 from tests.scripts.conftest import real_bench
-from tests.support.servers import KINDS
+from tests.support.clocks import AgeingClock
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 SECOND = 1_000
 
 
-@pytest.fixture(params=KINDS)
+@pytest.fixture(params=SERVERS)
 def own_server(request: pytest.FixtureRequest, fresh_server: FreshServer) -> Server:
     return fresh_server(request.param)
 
@@ -241,7 +241,7 @@ def test_a_user_of_one_namespace_may_touch_no_other(limited: Bench) -> None:
 # ---------------------------------------------------------------- restarts
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", SERVERS)
 def test_a_server_that_was_restarted_gets_the_scripts_again(fresh_server: FreshServer, kind: str) -> None:
     server = fresh_server(kind, options={"appendonly": "yes", "appendfsync": "always"})  # type: ignore[arg-type]
     with Konductor(server.url, namespace=NAMESPACE) as k:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
@@ -165,5 +166,6 @@ def test_a_barrier_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: BarrierMachine(None), profile(30, 1_000, 25))
 
 
+@pytest.mark.extended
 def test_a_barrier_on_a_real_server_does_what_the_model_does(server: Server) -> None:
     try_out(lambda: BarrierMachine(server), profile(50, 5_000, 25))

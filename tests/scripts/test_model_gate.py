@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
@@ -153,5 +154,6 @@ def test_a_gate_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: GateMachine(None), profile(25, 1_000, 20))
 
 
+@pytest.mark.extended
 def test_a_gate_on_a_real_server_does_what_the_model_does(server: Server) -> None:
     try_out(lambda: GateMachine(server), profile(30, 5_000, 20))

@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+import pytest
 from hypothesis.stateful import rule
 
 from konductor_core.errors import NotFound
@@ -90,5 +91,6 @@ def test_a_key_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: KeyMachine(None), profile(20, 1_000, 25))
 
 
+@pytest.mark.extended
 def test_a_key_on_a_real_server_does_what_the_model_does(server: Server) -> None:
     try_out(lambda: KeyMachine(server), profile(30, 3_000, 25))

@@ -72,5 +72,6 @@ def test_a_lock_on_fakeredis_does_what_the_model_does(machine: type[LockMachine]
 
 
 @MACHINES
+@pytest.mark.extended
 def test_a_lock_on_a_real_server_does_what_the_model_does(machine: type[LockMachine], any_server: Server) -> None:
     try_out(lambda: machine(any_server), profile(35, 3_000, 25))

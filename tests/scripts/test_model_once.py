@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
@@ -117,5 +118,6 @@ def test_a_once_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: OnceMachine(None), profile(20, 1_000, 20))
 
 
+@pytest.mark.extended
 def test_a_once_on_a_real_server_does_what_the_model_does(server: Server) -> None:
     try_out(lambda: OnceMachine(server), profile(40, 5_000, 20))

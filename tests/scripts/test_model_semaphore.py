@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, initialize, rule
 
@@ -267,5 +268,6 @@ def test_a_semaphore_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: SemaphoreMachine(None), profile(30, 1_000, 25))
 
 
+@pytest.mark.extended
 def test_a_semaphore_on_a_real_server_does_what_the_model_does(server: Server) -> None:
     try_out(lambda: SemaphoreMachine(server), profile(75, 5_000, 25))

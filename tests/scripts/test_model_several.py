@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import rule
 
@@ -177,5 +178,6 @@ def test_requests_for_several_objects_on_fakeredis() -> None:
     try_out(lambda: SeveralMachine(None), profile(15, 300, 20))
 
 
+@pytest.mark.extended
 def test_requests_for_several_objects_on_a_real_server(server: Server) -> None:
     try_out(lambda: SeveralMachine(server), profile(30, 2_000, 20))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, invariant, rule
 
@@ -126,5 +127,6 @@ def test_shares_on_fakeredis() -> None:
     try_out(lambda: SharesMachine(None), profile(5, 300, 20))
 
 
+@pytest.mark.extended
 def test_shares_on_a_real_server(server: Server) -> None:
     try_out(lambda: SharesMachine(server), profile(40, 2_000, 20))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, invariant, rule
 
@@ -81,5 +82,6 @@ def test_a_window_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: WindowMachine(None), profile(30, 600, 25))
 
 
+@pytest.mark.extended
 def test_a_window_on_a_real_server_does_what_the_model_does(any_server: Server) -> None:
     try_out(lambda: WindowMachine(any_server), profile(25, 2_000, 25))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -230,7 +229,5 @@ def test_broadcast_waiters_hear_why_a_barrier_failed(bench: Bench) -> None:
 
 def test_the_patched_clock_is_what_fakeredis_goes_by(fake: Bench) -> None:
     before = fake.client.time()
-    time_before = time.monotonic()
     fake.clock.advance(5_000)
     assert fake.client.time()[0] - before[0] == 5
-    assert time.monotonic() - time_before < 5

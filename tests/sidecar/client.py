@@ -14,6 +14,8 @@ import yaml
 from openapi_core import OpenAPI
 from openapi_core.testing import MockRequest, MockResponse
 
+from tests.support.servers import PATIENCE
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -92,7 +94,7 @@ class Api:
     def open(self) -> socket.socket:
         """Return a connection that says nothing yet."""
         client = socket.socket(socket.AF_UNIX)
-        client.settimeout(15)
+        client.settimeout(PATIENCE)
         client.connect(str(self.socket))
         return client
 

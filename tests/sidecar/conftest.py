@@ -25,13 +25,13 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def pod_on(url: str) -> Iterator[Pod]:
+def pod_on(server: Server) -> Iterator[Pod]:
     """Yield a pod's containers on a server, with two semaphores and a barrier."""
     volume = Path(tempfile.mkdtemp(prefix="konductor-pod-"))  # short: a socket lies in it
-    with Konductor(url, namespace="etl") as k:
+    with Konductor(server.url, namespace="etl") as k:
         k.semaphore("load").define(permits=1, ttl="30s")
         k.semaphore("gpu").define(permits=4, ttl="30s")
-        pod = Pod(volume, environment(url, volume), k)
+        pod = Pod(server, volume, environment(server.url, volume), k)
         try:
             yield pod
         finally:
@@ -41,7 +41,7 @@ def pod_on(url: str) -> Iterator[Pod]:
 
 @pytest.fixture
 def pod(valkey_server: Server) -> Iterator[Pod]:
-    with pod_on(valkey_server.url) as made:
+    with pod_on(valkey_server) as made:
         yield made
 
 
@@ -53,5 +53,5 @@ def fragile_server(fresh_server: FreshServer) -> Server:
 
 @pytest.fixture
 def fragile(fragile_server: Server) -> Iterator[Pod]:
-    with pod_on(fragile_server.url) as made:
+    with pod_on(fragile_server) as made:
         yield made

@@ -1,4 +1,4 @@
-"""The installed `konductor-sidecar` in processes, as the containers of one pod run it."""
+"""`konductor-sidecar` in processes, as the containers of one pod run it."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from tests.cli.running import PATIENCE, Result, Running
-from tests.support import needs
+from tests.support import forks, needs
 from tests.support.servers import until
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor
+    from tests.support.servers import Server
 
 SIDECAR = str(Path(sys.executable).with_name("konductor-sidecar"))
 UID = "3f1c2f9e-0000-4000-8000-000000000001"
@@ -38,6 +39,7 @@ def children(pid: int) -> list[int]:
 class Pod:
     """One pod's containers: they share a volume, and who they are."""
 
+    server: Server
     volume: Path
     env: dict[str, str]
     k: Konductor
@@ -48,18 +50,9 @@ class Pod:
         """Run a container to its end."""
         return self.start(*arguments, **env).end()
 
-    def start(self, *arguments: str, **env: str) -> Running:
+    def start(self, *arguments: str, cold: bool = False, **env: str) -> Running:
         """Start a container; it ends with the test."""
-        process = subprocess.Popen(
-            [SIDECAR, *arguments],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            env=self.env | env,
-            cwd="/",
-            text=True,
-        )
-        running = Running(process)
+        running = Running(forks.start([SIDECAR, *arguments], self.env | env, "/", cold=cold))
         self.running.append(running)
         return running
 

@@ -16,7 +16,7 @@ import pytest
 from tests.sidecar.client import Api
 from tests.sidecar.conftest import pod_on
 from tests.support.looking import look
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -37,7 +37,7 @@ def api(pod: Pod) -> Iterator[Api]:
 @pytest.fixture(scope="module")
 def wire(shared_servers: SharedServers) -> Iterator[Api]:
     """One keeper for all tests that leave nothing behind."""
-    with pod_on(shared_servers.empty("valkey").url) as pod:
+    with pod_on(shared_servers.empty("valkey")) as pod:
         pod.keep("--api", "--no-loopback")
         made = Api(pod.volume)
         yield made
@@ -94,7 +94,7 @@ def test_a_wait_ends_when_the_barrier_opens_or_with_504(pod: Pod, api: Api) -> N
     waiting.start()
     until(lambda: pod.k.barrier("b").status().waiting == 1, "it waits")
     pod.k.barrier("b").arrive("x")
-    waiting.join(10)
+    waiting.join(PATIENCE)
     assert [(each.status, each.document["needed"]) for each in replies] == [(200, 1)]
 
 
@@ -108,7 +108,10 @@ def test_a_failed_barrier_is_gone(pod: Pod, api: Api) -> None:
 def test_a_client_that_hangs_up_is_not_waited_for(pod: Pod, api: Api) -> None:
     pod.k.barrier("b").define(1)
     pod.k.semaphore("load").acquire(holder="another")
-    for path, body in (("/v1/barriers/b/wait", b""), ("/v1/semaphores/load/acquire", b'{"timeout":"1m"}')):
+    for path, body in (
+        ("/v1/barriers/b/wait", b'{"timeout":"5m"}'),
+        ("/v1/semaphores/load/acquire", b'{"timeout":"5m"}'),
+    ):
         with api.open() as client:
             head = f"POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n"
             client.sendall(head.encode() + body)
@@ -116,7 +119,6 @@ def test_a_client_that_hangs_up_is_not_waited_for(pod: Pod, api: Api) -> None:
         until(
             lambda: pod.k.barrier("b").status().waiting + pod.k.semaphore("load").status().waiting == 0,
             "all waits have ended",
-            timeout=1.0,
         )
 
 
@@ -298,7 +300,7 @@ def test_everything_is_given_back_when_the_pod_ends(pod: Pod, api: Api) -> None:
 
 
 def test_a_restart_of_the_keeper_keeps_what_was_acquired_through_it(pod: Pod, api: Api) -> None:
-    token = api.post("/v1/semaphores/load/acquire", ttl="5s").document["token"]
+    token = api.post("/v1/semaphores/load/acquire", ttl="1m").document["token"]
     (keeper,) = pod.running
     keeper.end(signal.SIGKILL)
     (pod.volume / "ready").unlink()

@@ -18,12 +18,13 @@ import pytest
 
 from konductor_core.flows import presence
 from konductor_core.pods.annotations import RUN_DIRECTORY
+from konductor_core.values.durations import HOUR
 from konductor_sidecar import ready
 from konductor_sidecar._sync.ledger import Ledger
 from konductor_sidecar.keeper import RELEASE_TIMEOUT
 from konductor_sidecar.volume import HELD, Volume, as_grant
 from tests.sidecar.running import UID, as_first_process, children
-from tests.support.servers import Stopwatch, full_of_threads, until
+from tests.support.servers import PATIENCE, Stopwatch, full_of_threads, until
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -33,19 +34,32 @@ if TYPE_CHECKING:
 
 TTL_SECONDS = 2
 TTL = f"{TTL_SECONDS}s"
-ADOPTED = "5s"
-"""A TTL longer than a loaded machine takes to start the keeper, where the token is to stay the same."""
 
 
 def acquired(pod: Pod, ttl: str = TTL, **amounts: int) -> None:
-    """Leave in the volume what the acquire container leaves there."""
+    """Leave in the volume what the acquire container leaves there.
+
+    The leases last an hour until their first renewal, so a keeper may take any time to start.
+    """
     wanted = {f"semaphore/{name}": amount for name, amount in (amounts or {"load": 1}).items()}
     leases = pod.k.acquire_all(wanted, ttl, holder="load-1")
+    with pod.server.client() as client:
+        for name in wanted:
+            keys = f"konductor:{{{pod.k.namespace}}}:{name.replace('/', ':')}"
+            client.zincrby(f"{keys}:leases", HOUR, "load-1")
+            client.pexpire(f"{keys}:lease:load-1", HOUR)
     volume = Volume(str(pod.volume))
     grants = [as_grant(*each) for each in zip(sorted(wanted), leases, strict=True)]
     for grant in grants:
         volume.show(grant, HELD)
     volume.write_grants(grants)
+
+
+def expired(pod: Pod) -> None:
+    """Leave in the volume a grant that has ended since."""
+    acquired(pod, "30s")
+    pod.k.semaphore("load").renew("load-1", ttl="100ms")
+    until(lambda: not is_held(pod), "it has ended")
 
 
 @contextmanager
@@ -72,7 +86,7 @@ def is_held(pod: Pod, name: str = "load") -> bool:
 
 
 def test_it_renews_what_was_acquired_under_the_same_token(pod: Pod) -> None:
-    acquired(pod, ADOPTED)
+    acquired(pod)
     token, end = pod.token("load"), pod.grant("load", "expires-at")
     keeper = pod.keep()
     before = renewals(pod)
@@ -106,28 +120,22 @@ def test_on_term_it_gives_everything_back(pod: Pod) -> None:
 @pytest.mark.parametrize("delay", [0.03, 0.12, 0.25])
 def test_a_term_that_comes_before_it_is_ready_gives_everything_back_too(pod: Pod, delay: float) -> None:
     acquired(pod, ttl="30s")
-    keeper = pod.start("keep")
+    keeper = pod.start("keep", cold=True)
     # Not before Python handles signals at all: until then the kernel ends the process, or as PID 1 keeps it.
-    until(lambda: _handles_term(keeper.process.pid), "it handles TERM")
+    until(lambda: keeper.handles(signal.SIGTERM), "it handles TERM")
     keeper.over(delay)
     assert keeper.end(signal.SIGTERM).code == 0
     assert not is_held(pod)
 
 
-def _handles_term(pid: int) -> bool:
-    with open(f"/proc/{pid}/status", encoding="ascii") as status:  # noqa: PTH123
-        caught = next(line for line in status if line.startswith("SigCgt:"))
-    return bool(int(caught.split()[1], 16) >> (signal.SIGTERM - 1) & 1)
-
-
 def test_its_own_restart_changes_nothing(pod: Pod) -> None:
-    acquired(pod, ttl="5s")
+    acquired(pod, ttl="1m")
     token = pod.token("load")
     pod.keep().end(signal.SIGKILL)
     (pod.volume / "ready").unlink()
+    before = renewals(pod)
     second = pod.keep()
     assert pod.token("load") == token
-    before = renewals(pod)
     until(lambda: renewals(pod) > before, "the second one renews")
     assert second.end(signal.SIGTERM).code == 0
     assert not is_held(pod)
@@ -151,19 +159,19 @@ def test_it_renews_through_a_restart_of_redis(fragile: Pod, fragile_server: Serv
 def test_a_keeper_that_starts_while_redis_is_away_goes_on_until_the_lease_ends(
     fragile: Pod, fragile_server: Server
 ) -> None:
-    acquired(fragile, ttl="8s")
+    acquired(fragile, ttl="1m")
     token = fragile.token("load")
-    fragile_server.pause()
-    keeper = fragile.start("keep", KONDUCTOR_SOCKET_TIMEOUT="500ms", KONDUCTOR_RETRIES="0")
-    keeper.said("trying again until the lease ends")
-    fragile_server.resume()
     before = renewals(fragile)
+    fragile_server.kill()
+    keeper = fragile.start("keep", KONDUCTOR_RETRIES="0")
+    keeper.said("trying again until the lease ends")
+    fragile_server.start()
     until(lambda: renewals(fragile) > before, "it is renewed")
     assert fragile.token("load") == token
 
 
 def test_redis_says_that_the_lease_is_lost(pod: Pod) -> None:
-    acquired(pod, ADOPTED)
+    acquired(pod)
     token = pod.token("load")
     keeper = pod.keep()
     pod.k.semaphore("load").force_release("load-1")
@@ -210,30 +218,26 @@ def test_a_stopped_keeper_notices_the_loss_before_it_renews(pod: Pod) -> None:
     assert pod.token("load") == other.token
 
 
-def test_a_term_while_redis_hangs_is_not_waited_for_long(fragile: Pod, fragile_server: Server) -> None:
+def test_a_term_ends_it_although_redis_never_answers(fragile: Pod, fragile_server: Server) -> None:
     acquired(fragile)
-    keeper = fragile.keep()
+    keeper = fragile.keep(KONDUCTOR_SOCKET_TIMEOUT="1h")
     fragile_server.pause()
-    keeper.process.send_signal(signal.SIGTERM)
-    assert keeper.over(4.0)
-    assert "could not be released" in keeper.end().err
+    assert "could not be released" in keeper.end(signal.SIGTERM).err
     fragile_server.resume()
     until(lambda: not is_held(fragile), "the TTL has freed it")
 
 
 def test_a_grant_that_ends_before_the_pods_containers_start_is_acquired_again(pod: Pod) -> None:
-    acquired(pod)
-    token = pod.token("load")
-    until(lambda: not is_held(pod), "it has ended")
+    expired(pod)
+    token = pod.grant("load", "token")
     keeper = pod.keep()
     assert "acquiring it again" in keeper.said("ended before the pod's own containers started")
-    assert pod.grant("load", "token") == str(pod.token("load")) != str(token)
+    assert pod.grant("load", "token") == str(pod.token("load")) != token
     assert pod.grant("load", "state") == "held"
 
 
 def test_a_term_while_it_acquires_again_leaves_nothing_behind(pod: Pod) -> None:
-    acquired(pod, ttl="200ms")
-    until(lambda: not is_held(pod), "it has ended")
+    expired(pod)
     pod.k.semaphore("load").acquire(holder="another")
     keeper = pod.start("keep")
     until(lambda: pod.k.semaphore("load").status().waiting == 1, "it waits")
@@ -280,7 +284,7 @@ def test_leases_that_end_together_leave_a_whole_file_to_the_next_keeper(pod: Pod
     acquired(pod, load=1, gpu=1)
     volume = Volume(str(pod.volume))
     grants, threads = volume.read_grants(), 8
-    begin = threading.Barrier(threads, timeout=10)
+    begin = threading.Barrier(threads, timeout=PATIENCE)
 
     def save(number: int) -> None:
         for _ in range(50):
@@ -323,7 +327,7 @@ def test_a_lost_lease_ends_the_processes_of_the_pod_and_no_other(pod: Pod) -> No
         until(lambda: _has_begun(app.pid) and _has_begun(stranger.pid), "both run")
         pod.k.semaphore("load").force_release("load-1")
         keeper.said("sent TERM to 1 of the pod's processes")
-        assert app.wait(5.0) == -signal.SIGTERM
+        assert app.wait(PATIENCE) == -signal.SIGTERM
         assert (stranger.poll(), keeper.process.poll()) == (None, None)
     finally:
         for each in (app, stranger):
@@ -353,9 +357,9 @@ def test_a_lost_lease_ends_processes_without_the_environment_and_each_container_
         app, stranger = started
         until(lambda: all(Path(f"/proc/{each.pid}/environ").read_bytes() == b"" for each in started), "both run")
         pod.k.semaphore("load").force_release("load-1")
-        assert app.wait(20.0) == -signal.SIGTERM
+        assert app.wait(PATIENCE) == -signal.SIGTERM
         started.append(container(tmp_path, "2", uid))
-        assert started[-1].wait(20.0) == -signal.SIGKILL
+        assert started[-1].wait(PATIENCE) == -signal.SIGKILL
         keeper.said("killed container app, which has started without the lease")
         assert stranger.poll() is None
     finally:
@@ -440,7 +444,7 @@ def test_as_the_first_process_of_a_container_it_collects_orphans_and_ends_on_ter
         until(lambda: children(first), "the orphan is the keeper's")
         until(lambda: not children(first), "the keeper has collected it")
         os.kill(first, signal.SIGTERM)
-        assert outer.wait(5.0) == 0
+        assert outer.wait(PATIENCE) == 0
         assert not is_held(pod)
     finally:
         outer.kill()

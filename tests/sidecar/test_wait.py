@@ -12,7 +12,7 @@ import pytest
 from tests.sidecar.running import as_first_process, children
 from tests.support.looking import look
 from tests.support.lost_signals import struck_in_a_finalizer
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from tests.sidecar.running import Pod
@@ -128,7 +128,7 @@ def test_as_the_first_process_of_a_container_it_ends_on_term(pod: Pod) -> None:
     until(lambda: barrier.status().waiting == 1, "it waits")
     (child,) = children(process.pid)
     os.kill(child, signal.SIGTERM)
-    assert process.wait(5.0) == 143
+    assert process.wait(PATIENCE) == 143
     assert barrier.status().waiting == 0
 
 

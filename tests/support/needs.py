@@ -36,6 +36,12 @@ _PACKAGES: Final = {
 NAMESPACES: Final = ("user and mount namespaces", "a machine or container that allows them")
 """Requirement and remedy that `skip` reports where the system refuses namespaces."""
 
+_ON_A_BARE_MACHINE: Final = ("git", "setpriv", "setsid", "unshare")
+"""The programs that the quick tier may need."""
+
+is_quick_tier = False
+"""True in a run of `make test`."""
+
 _IN_SCRIPTS: Final = ("curl", "jq", "ps", "redis-cli")
 
 
@@ -46,6 +52,7 @@ def in_ci() -> bool:
 
 def program(name: str) -> str:
     """Return the path of a program; without it the test ends, skipped at home and failed in CI."""
+    assert not is_quick_tier or name in _ON_A_BARE_MACHINE, f"a test that needs {name} takes @pytest.mark.extended"
     try:
         return find(name)
     except MissingProgramError:

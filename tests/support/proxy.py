@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, Self
 
-from tests.support.servers import free_port, until
+from tests.support.servers import PATIENCE, free_port, until
 
 if TYPE_CHECKING:
     import random
@@ -24,12 +24,17 @@ if TYPE_CHECKING:
 
     from tests.support.servers import Server
 
-__all__ = ["Proxy"]
+__all__ = ["Proxy", "without_timeout"]
 
 CHUNK = 1 << 20
 STORM_DELAY = 0.3
 """Seconds for which a storm holds back a reply at most."""
 Loss = Literal["cut", "swallow"]
+
+
+def without_timeout(url: str) -> str:
+    """Return the URL of connections that never time out: only a deadline of its own ends a call without a reply."""
+    return f"{url}?socket_timeout=3600"
 
 
 @dataclass(slots=True, eq=False)
@@ -174,7 +179,7 @@ class Proxy:
             done.set()
 
         self._loop.call_soon_threadsafe(act)
-        assert done.wait(10), "the proxy hangs"
+        assert done.wait(PATIENCE), "the proxy hangs"
 
     # ---- traffic
 
@@ -266,11 +271,11 @@ class Proxy:
 
     def __enter__(self) -> Self:
         self._thread.start()
-        assert self._ready.wait(10), "the proxy does not start"
+        assert self._ready.wait(PATIENCE), "the proxy does not start"
         return self
 
     def __exit__(self, *_: object) -> None:
         self._loop.call_soon_threadsafe(self._stop.set)
-        self._thread.join(10)
+        self._thread.join(PATIENCE)
         self._socket.unlink(missing_ok=True)
         until(lambda: not self._thread.is_alive(), "the proxy has ended")

@@ -68,6 +68,7 @@ def test_a_request_that_cannot_be_read_leaves_no_trace_on_the_terminal(cli: Cli)
 
 
 @pytest.mark.parametrize("with_sudo", [False, True])
+@pytest.mark.extended
 def test_another_user_of_the_machine_is_refused_even_with_the_secret(cli: Cli, *, with_sudo: bool) -> None:
     if os.getuid():
         needs.skip("root", "sudo")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import threading
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from playwright.sync_api import expect
 
+from koncli.follow import AT_ONCE
 from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline, timeline
@@ -20,9 +22,8 @@ from konductor_core.flows.scenes import Awaited, read_scene
 from konductor_core.values.identity import ObjectRef
 from tests.core.test_history import EVENTS, OBJECTS
 from tests.support.past import remember
-from tests.support.proxy import Proxy
 from tests.support.scenes import MINUTE, NOW, barrier, mutex
-from tests.support.servers import Stopwatch
+from tests.support.servers import PATIENCE
 from tests.ui.serving import queue, serve
 
 if TYPE_CHECKING:
@@ -114,16 +115,18 @@ def test_the_history_of_an_object_is_read_only_after_a_change(k: Konductor, valk
     assert [event.type for event in found[ObjectRef("Mutex", "etl", "a")]] == ["created", "granted", "released"]
 
 
-def test_histories_are_read_together_as_redis_may_be_far_away(k: Konductor, valkey_server: Server) -> None:
-    for number in range(40):
-        k.mutex(f"m{number}").define()
-    refs = [ObjectRef("Mutex", "etl", f"m{number}") for number in range(40)]
-    with Proxy(valkey_server) as proxy, Konductor(proxy.url, namespace="etl") as far:
-        proxy.delay(0.2)
-        watch = Stopwatch()
-        found = Histories(far, lambda: False).of(refs)
-        assert watch.seconds < 40 * 0.2
-    assert all(found.values())
+def test_histories_are_read_together_as_redis_may_be_far_away(k: Konductor, monkeypatch: pytest.MonkeyPatch) -> None:
+    refs = [ObjectRef("Mutex", "etl", f"m{number}") for number in range(AT_ONCE)]
+    for ref in refs:
+        k.mutex(ref.name).define()
+    together, run = threading.Barrier(AT_ONCE, timeout=PATIENCE), k.driver.run
+
+    def run_together(flow):
+        together.wait()
+        return run(flow)
+
+    monkeypatch.setattr(k.driver, "run", run_together)
+    assert all(Histories(k, lambda: False).of(refs).values())
 
 
 def test_a_history_that_has_moved_on_far_is_read_without_a_gap(k: Konductor) -> None:

@@ -14,6 +14,7 @@ import pytest
 from konductor_core.certificates.material import Lifetimes
 from konductor_core.certificates.secret import now
 from konductor_webhook.rotation import Certificate, Shared, keep_loaded
+from tests.support.servers import PATIENCE
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.pods import pod
 from tests.webhook.serving import NAMES, review, serving, strict
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     import ssl
     from datetime import datetime
 
-pytestmark = pytest.mark.server
+pytestmark = [pytest.mark.extended, pytest.mark.server]
 
 RATE = 200
 DAYS = 145
@@ -75,7 +76,7 @@ async def test_200_requests_a_second_go_on_while_authority_and_certificate_are_r
         calendar = Calendar()
         source = Shared(cluster, NAMES, LIFETIMES, calendar)
         keeping = asyncio.create_task(keep_loaded(certificate, source, 0.1))
-        await asyncio.wait_for(certificate.loaded.wait(), 10)
+        await asyncio.wait_for(certificate.loaded.wait(), PATIENCE)
         first = api.bundle
         trusted = strict(first)
         async with serving(certificate) as served, asyncio.TaskGroup() as requests, connected(trusted) as session:

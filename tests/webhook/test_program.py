@@ -11,10 +11,12 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
+from unittest import mock
 
 import aiohttp
 import pytest
 
+from konductor_webhook import main
 from tests.support.certificates import Authority
 from tests.support.servers import Stopwatch, free_port
 from tests.webhook.pods import pod
@@ -45,12 +47,20 @@ BARE = {"PATH": os.environ["PATH"], "HOME": "/nonexistent"}
         ([], "the Kubernetes API is not configured"),
     ],
 )
-def test_what_it_cannot_start_with_is_said_in_one_line(arguments: list[str], sentence: str) -> None:
-    done = subprocess.run([*PROGRAM, *arguments], capture_output=True, text=True, check=False, env=BARE, timeout=60)
-    assert done.returncode in {1, 64}
-    assert done.stderr.startswith("error: ")
-    assert sentence in done.stderr
-    assert done.stderr.count("\n") == 1
+def test_what_it_cannot_start_with_is_said_in_one_line(arguments, sentence, monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", [*PROGRAM, *arguments])
+    monkeypatch.setattr(main, "set_up_logging", lambda *_: None)
+    with mock.patch.dict(os.environ, BARE, clear=True):
+        assert main.main() in {1, 64}
+    said = capsys.readouterr().err
+    assert said.startswith("error: ")
+    assert sentence in said
+    assert said.count("\n") == 1
+
+
+def test_the_installed_program_exits_with_the_code_of_its_error() -> None:
+    done = subprocess.run([*PROGRAM, "--colour"], capture_output=True, text=True, check=False, env=BARE, timeout=60)
+    assert (done.returncode, done.stderr.startswith("error: ")) == (64, True)
 
 
 @pytest.fixture

@@ -14,6 +14,7 @@ from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_webhook.rotation import Certificate, Files, Shared, keep_loaded
 from tests.support.certificates import Authority
+from tests.support.servers import PATIENCE
 from tests.webhook.api import CONFIGURATIONS, Api, cluster_of
 
 if TYPE_CHECKING:
@@ -139,7 +140,7 @@ async def test_an_api_that_is_away_leaves_the_certificate_in_use() -> None:
     certificate = Certificate()
     async with AsyncExitStack() as away, cluster_of(Api(), away) as cluster:
         keeping = asyncio.create_task(keep_loaded(certificate, replica(cluster), 0.01))
-        await asyncio.wait_for(certificate.loaded.wait(), 10)
+        await asyncio.wait_for(certificate.loaded.wait(), PATIENCE)
         await away.aclose()
         looked_at = certificate.looked_at
         while certificate.looked_at < looked_at + 0.1:

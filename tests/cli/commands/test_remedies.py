@@ -10,6 +10,7 @@ import pytest
 from konductor_core.flows import upkeep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
+from tests.support.clocks import AgeingClock
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -74,6 +75,7 @@ def test_offered_permits_change_nothing_else_of_a_semaphore(cli: Cli, options: s
     remedy(cli, "create")
     after = cli.k.semaphore("api").status()
     assert (after.spec, after.labels) == (replace(before.spec, permits=1), before.labels)
+    cli("semaphore", "acquire", target, "--timeout=0")  # a key has the new spec at its next use
     assert waiting.end().code == 0
 
 
@@ -91,9 +93,12 @@ def test_a_pod_that_was_arrived_for_in_a_deadlock_does_not_count_again_at_its_en
     assert night.status().arrived == 1
 
 
-def test_the_hint_of_a_failed_run_reopens_that_run_only(cli: Cli) -> None:
-    cli.k.barrier("extracted").define(1, keyed=True, timeout="1s")
+def test_the_hint_of_a_failed_run_reopens_that_run_only(cli, valkey_server):
+    cli.k.barrier("extracted").define(1, keyed=True, timeout="1h")
     cli.k.barrier("extracted", key="tonight").arrive("orders")
+    assert cli("barrier", "wait", f"extracted/{WRITTEN}", "--timeout=10ms").code == 3
+    with valkey_server.client() as client:
+        AgeingClock(client).advance(3_600_000)
     assert "has failed" in cli("barrier", "wait", f"extracted/{WRITTEN}").err
     hint = cli("barrier", "arrive", f"extracted/{WRITTEN}", "orders").err.partition("hint: ")[2]
     assert cli.shell(hint).code == 0, hint

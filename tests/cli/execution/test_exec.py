@@ -16,6 +16,7 @@ import pytest
 from koncli.execution.release import Release
 from tests.cli.running import KONCLI, PATIENCE, Running
 from tests.support.servers import full_of_threads, until
+from tests.support.tiers import extended
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -251,14 +252,14 @@ def test_contradictory_options_are_refused(s: Cli, arguments: tuple[str, ...], t
     assert text in refused.error
 
 
-@pytest.mark.parametrize("name", ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2"])
+@pytest.mark.parametrize("name", ["TERM", "INT", *map(extended, ("HUP", "QUIT", "USR1", "USR2"))])
 def test_a_signal_is_passed_on_once(s: Cli, name: str) -> None:
     signum = getattr(signal, f"SIG{name}")
     running = _running(s, signum, lambda running: running.process.send_signal(signum))
     assert running.end().code == 7
 
 
-@pytest.mark.parametrize("name", ["TERM", "INT", "USR1"])
+@pytest.mark.parametrize("name", ["INT", extended("TERM"), extended("USR1")])
 def test_a_signal_to_the_whole_group_reaches_the_command_once(s: Cli, name: str) -> None:
     signum = getattr(signal, f"SIG{name}")
     running = _running(s, signum, lambda running: os.killpg(running.process.pid, signum))

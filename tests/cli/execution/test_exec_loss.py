@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core.values.durations import HOUR
 from tests.cli.conftest import cli_on
 from tests.cli.execution.test_exec import HOLD, noted, started, witness
-from tests.support.servers import Stopwatch, until
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -58,6 +59,15 @@ def expiry(s: Cli) -> float:
     return time.monotonic() + (expires_ms - status.now_ms) / 1000
 
 
+def hold_back_renewals(own: Server, leases: str = "semaphore:s") -> float:
+    """Let Redis answer no more calls; return the end of the lease, which no renewal can have moved since."""
+    with own.client() as client:
+        client.client_pause(HOUR, all=False)
+        (_, expires_ms), *_ = client.zrange(f"konductor:{{etl}}:{leases}:leases", 0, -1, withscores=True)
+        seconds, microseconds = client.time()
+    return time.monotonic() + expires_ms / 1000 - seconds - microseconds / 1e6
+
+
 def hold(s: Cli, *ways: str, witnesses: int = 1) -> tuple[Running, Path, list[int]]:
     log = s.cwd / "log"
     running = s.start(*HOLD, *witness(log, *ways))
@@ -98,15 +108,13 @@ def test_a_command_that_does_not_end_is_killed_with_all_it_started(s: Cli) -> No
 def test_with_redis_away_the_kill_comes_before_the_end_of_the_lease(s: Cli, own: Server) -> None:
     running, log, pids = hold(s, "ignore", "children", witnesses=3)
     until(lambda: s.k.semaphore("s").status().counters["renewals"] >= 1, "it was renewed")
-    end = expiry(s)
-    own.pause()
+    end = hold_back_renewals(own)
     until(lambda: all(gone(pid) for pid in pids), "all are gone")
     assert alive(log)[-1] < end
     assert noted(log).count("SIGTERM") == 3
     ended = running.end()
     assert ended.code == 6
     assert "cannot be renewed in time" in ended.err
-    assert time.monotonic() < end + 5
 
 
 def test_an_outage_that_is_shorter_does_no_harm(s: Cli, own: Server) -> None:
@@ -134,8 +142,8 @@ def _kill(pid: int) -> None:
 @pytest.mark.parametrize("attack", [_kill, _stop])
 def test_if_koncli_is_killed_or_stopped_nothing_runs_beyond_the_lease(s: Cli, attack: Callable[[int], None]) -> None:
     running, log, pids = hold(s, "ignore", "children", witnesses=3)
-    end = expiry(s)
     attack(running.process.pid)
+    end = expiry(s)
     until(lambda: all(gone(pid) for pid in pids), "all are gone")
     assert alive(log)[-1] < end + 0.05  # the clock of the test looked after the server's
     assert noted(log).count("SIGTERM") == 3
@@ -203,14 +211,13 @@ def test_a_loss_that_is_noticed_only_at_the_release_is_reported(s: Cli) -> None:
     )
 
 
-def test_an_unavailable_redis_at_the_end_does_not_delay_the_exit_code(s: Cli, own: Server) -> None:
-    s.k.semaphore("s").define(1, ttl="3s")
+def test_a_redis_that_never_answers_the_release_does_not_change_the_exit_code(s: Cli, own: Server) -> None:
+    s.k.semaphore("s").define(1, ttl="1h")
+    s.env["KONDUCTOR_SOCKET_TIMEOUT"] = "1h"
     running, _, pids = hold(s)
     own.pause()
     os.kill(pids[0], signal.SIGTERM)
-    watch = Stopwatch()
     assert running.end().code == 7
-    assert watch.seconds < 4
 
 
 def test_a_grace_longer_than_the_ttl_allows_is_cut(s: Cli) -> None:

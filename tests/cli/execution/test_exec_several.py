@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import signal
 import sys
-import time
 from typing import TYPE_CHECKING
 
 import pytest
 
 from tests.cli.conftest import cli_on
 from tests.cli.execution.test_exec import noted, started, witness
-from tests.cli.execution.test_exec_loss import alive, gone
+from tests.cli.execution.test_exec_loss import alive, gone, hold_back_renewals
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -112,16 +111,13 @@ def test_the_command_ends_with_the_first_lease_that_is_lost(objects: Cli) -> Non
     assert held(objects) == [False] * 4
 
 
+@pytest.mark.extended
 def test_the_kill_comes_before_the_end_of_the_shortest_lease(objects: Cli, own: Server) -> None:
     log = objects.cwd / "log"
     running = objects.start(*HOLD, *witness(log, "ignore"))
     (pid,) = started(log)
     until(lambda: objects.k.mutex("b").status().counters["renewals"] >= 1, "it was renewed")
-    status = objects.k.mutex("b").status()
-    expires_ms = status.holders[0].expires_ms
-    assert expires_ms is not None
-    end = time.monotonic() + (expires_ms - status.now_ms) / 1000
-    own.pause()
+    end = hold_back_renewals(own, "mutex:b")
     until(lambda: gone(pid), "it is gone")
     assert alive(log)[-1] < end
     ended = running.end()

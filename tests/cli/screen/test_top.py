@@ -5,7 +5,10 @@ from __future__ import annotations
 import re
 import threading
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
+
+import pytest
 
 from koncli.follow import FAR, Follower
 from koncli.output.formats import width
@@ -18,7 +21,7 @@ from konductor_core.models.permits import Holder, Waiter
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.cli.test_start import modules
 from tests.support.scenes import barrier, group, listener, mutex, permits
-from tests.support.servers import until
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli
@@ -160,16 +163,26 @@ def test_rows_and_columns_are_shared_out() -> None:
     assert fit(columns, (30, 8, 6), 30) == {0: 22, 2: 6}
 
 
-def test_an_object_is_read_again_when_it_was_named_or_changes_by_itself_and_else_not(cli: Cli) -> None:
+@pytest.fixture
+def now(monkeypatch):
+    """The follower's clock, which stands still until a test adds to `seconds`."""
+    clock = SimpleNamespace(seconds=1_000.0, monotonic=lambda: clock.seconds)
+    monkeypatch.setattr("koncli.follow.time", clock)
+    monkeypatch.setattr("koncli.follow.HEARTBEAT", 3_600_000)
+    return clock
+
+
+def test_an_object_is_read_again_when_it_was_named_or_changes_by_itself_and_else_not(cli, now):
     handle = cli.k.semaphore("s")
     handle.define(1)
     board = Board(cli.k)
     board.follower.read_all()
     assert not board.follower.read_due()
-    handle.acquire(ttl="300ms")
+    lease = handle.acquire(ttl="1m")
     assert not board.follower.read_due()
     board.follower.nudged((Kind.SEMAPHORE, "s"))
-    until(board.follower.read_due, "the change is read")
+    now.seconds += 1
+    assert board.follower.read_due()
 
     def in_use() -> int:
         (seen,) = board.picture().objects
@@ -177,18 +190,22 @@ def test_an_object_is_read_again_when_it_was_named_or_changes_by_itself_and_else
         return seen.status.in_use
 
     assert in_use() == 1
-    # The time to the end counts from before the call, so the first read may come a moment too early.
-    until(lambda: board.follower.read_due() and in_use() == 0, "the lease's end is read without a nudge", timeout=5)
+    lease.release()
+    now.seconds += 10
+    assert not board.follower.read_due()
+    now.seconds += 60
+    assert (board.follower.read_due(), in_use()) == (True, 0), "it is read at the lease's end without a nudge"
 
 
-def test_an_object_that_is_named_all_the_time_is_read_now_and_then(cli: Cli) -> None:
+def test_an_object_that_is_named_all_the_time_is_read_now_and_then(cli, now):
     cli.k.barrier("b").define(1)
     board = Board(cli.k)
     board.follower.read_all()
     for _ in range(1000):
         board.follower.nudged((Kind.BARRIER, "b"))
     assert not board.follower.read_due()
-    until(board.follower.read_due, "it is read in the end", timeout=5)
+    now.seconds += 1
+    assert board.follower.read_due()
     assert not board.follower.read_due()
 
 
@@ -231,7 +248,7 @@ def test_a_server_that_is_away_at_the_start_is_an_error(cli: Cli) -> None:
 
 def test_the_objects_of_a_far_away_redis_are_read_at_the_same_time(url: str) -> None:
     found = [(Kind.MUTEX, name) for name in ("a", "b", "c")]
-    both, read = threading.Barrier(2, timeout=10), []
+    both, read = threading.Barrier(2, timeout=PATIENCE), []
 
     def far(key: tuple[Kind, str]) -> int:
         if key == found[0]:

@@ -14,6 +14,7 @@ from konductor_core.storage import acl
 from konductor_core.storage.library import NAME, SOURCE
 from tests.controller.stage import Stage, eventually
 from tests.support.clusters import ClusterSet
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -29,7 +30,7 @@ def libraries(server: Server) -> set[str]:
         return {each[1] for each in client.function_list(library="konductor_*")}
 
 
-@pytest.fixture(params=["redis", "valkey"])
+@pytest.fixture(params=SERVERS)
 def own_server(request: pytest.FixtureRequest, fresh_server: FreshServer) -> Server:
     return fresh_server(request.param)
 

@@ -15,6 +15,7 @@ from konductor_core.values.identity import Kind
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import connected
 from tests.docs.blocks import ROOT
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
@@ -44,7 +45,7 @@ def test_the_documented_acl_rule_is_that_of_the_code() -> None:
     assert shlex.split(shown[1].replace("\\\n", "")) == list(acl.controller())
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 async def test_the_acl_rule_allows_all_that_the_controller_does(kind: ServerKind, fresh_server: FreshServer) -> None:
     server = fresh_server(kind, tcp=True)
     async with Stage(user(server)) as stage, stage.controller() as controller:

@@ -12,6 +12,7 @@ from konductor_core.flows import upkeep
 from konductor_core.models import SemaphoreSpec
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind, ObjectRef
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -27,7 +28,7 @@ def store_on(server: Server) -> Store:
 
 
 async def next_of(nudges: AsyncIterator[ObjectRef | None]) -> ObjectRef | None:
-    return await asyncio.wait_for(anext(nudges), 10)
+    return await asyncio.wait_for(anext(nudges), PATIENCE)
 
 
 async def test_objects_of_any_namespace_are_defined_read_and_deleted(server: Server) -> None:

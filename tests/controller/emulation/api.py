@@ -102,7 +102,7 @@ class Api(kmock.KubernetesEmulator):
             self._requests[:] = [each for each in self._requests if each is not request]
 
     def _get_resources(self) -> list[kmock.resource]:
-        return super(kmock.KubernetesEmulator, self)._get_resources()  # without going through all objects
+        return list(self._resources)  # without going through all objects and reactions
 
     def _KubernetesEmulator__get_objs(self, request: kmock.Request, strict: bool) -> list[Any]:  # noqa: FBT001, N802 - kmock's
         """Return the objects that a request names: kmock compares it with each one, which is slow with thousands."""

@@ -13,6 +13,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.api import NAMESPACES
 from tests.controller.stage import Stage, eventually
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -216,7 +217,7 @@ async def test_a_waiter_requests_an_evaluation(any_server: Server) -> None:
             waiting = asyncio.create_task(g.wait())
             await stage.shown("g", G, waiting=1)
             await workloads.job(stage, "j", "Complete")
-            assert (await asyncio.wait_for(waiting, 10)).summary == "open: 1/1 met"
+            assert (await asyncio.wait_for(waiting, PATIENCE)).summary == "open: 1/1 met"
 
 
 async def test_gates_that_redis_has_lost_are_restored(any_server: Server) -> None:

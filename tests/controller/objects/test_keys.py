@@ -17,7 +17,8 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.objects.test_restore import wipe
-from tests.controller.stage import Stage, eventually
+from tests.controller.stage import Stage, eventually, paced
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
@@ -41,19 +42,14 @@ async def test_a_resource_shows_its_newest_key_and_lists_the_others(any_server: 
         assert await stage.konductor.objects() == [(B, "nightly")], "keys are no objects of the namespace"
 
 
-async def test_a_thousand_keys_cost_no_more_patches_than_one_object(any_server: Server) -> None:
-    async with Stage(any_server.url) as stage, stage.controller():
-        loop, rates = asyncio.get_running_loop(), []
-        for name, keyed in (("one", False), ("many", True)):
-            await stage.api.apply(M, name, {"keyed": keyed})
-            await stage.shown(name, M, phase="Unlocked")
-            before, began = stage.api.patches(name), loop.time()
-            for turn in range(1_000):
-                mutex = stage.konductor.mutex(name, key=str(turn) if keyed else None)
-                await (await mutex.lock(timeout=0, holder="a")).release()
-            await stage.shown(name, M, phase="Unlocked")
-            rates.append((stage.api.patches(name) - before) / (loop.time() - began))
-        assert rates[1] <= max(4, 3 * rates[0]), rates  # patches a second: a slow machine needs longer for all keys
+async def test_many_keys_cost_no_more_patches_than_one_object(any_server: Server) -> None:
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
+        await stage.api.apply(M, "many", {"keyed": True})
+        await stage.shown("many", M, phase="Unlocked")
+        with paced(stage, controller, "many"):
+            for turn in range(300):
+                await (await stage.konductor.mutex("many", key=str(turn)).lock(timeout=0, holder="a")).release()
+            await stage.shown("many", M, phase="Unlocked", keysTotal=300)
 
 
 async def test_the_lease_of_an_ended_pod_is_released_from_a_key(any_server: Server) -> None:
@@ -74,14 +70,14 @@ async def test_listed_keys_are_restored_with_their_holders(any_server: Server) -
         await stage.api.apply(M, "table", {"keyed": True})
         await stage.api.apply(B, "nightly", {"expected": 2, "keyed": True})
         await stage.shown("nightly", keysTotal=0)
-        lease = await stage.konductor.mutex("table", key="orders").lock(holder="a", ttl="5s", renew=True)
+        lease = await stage.konductor.mutex("table", key="orders").lock(holder="a", ttl="1h", renew=True)
         await stage.konductor.barrier("nightly", key="monday").arrive("a")
         await stage.shown("table", M, keysBusy=1)
         await stage.shown("nightly", keysTotal=1)
         wipe(any_server)
         with pytest.raises(NotFound):
             await stage.konductor.mutex("table", key="orders").lock(timeout=0, holder="b")
-        await stage.konductor.barrier("nightly", key="monday").arrive("b", exist_timeout="5s")
+        await stage.konductor.barrier("nightly", key="monday").arrive("b", exist_timeout=PATIENCE)
         assert (await stage.konductor.barrier("nightly", key="monday").status()).phase == "Open"
         with pytest.raises(WouldBlock):
             await stage.konductor.mutex("table", key="orders").lock(timeout=0, holder="b")
@@ -107,7 +103,7 @@ async def test_an_object_with_unlisted_holders_grants_nothing_until_their_leases
         )
         with pytest.raises(WouldBlock, match=r"paused \(0 permits\)"):
             await stage.konductor.mutex("table", key="b").lock(timeout=0, holder="x")
-        lease = await asyncio.wait_for(fresh, 10)
+        lease = await asyncio.wait_for(fresh, PATIENCE)
         assert all(each.expires_in == 0 for each in leases)
         assert await lease.release() == "released"
         with pytest.raises(LeaseLost):

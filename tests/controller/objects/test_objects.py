@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core.errors import WouldBlock
 from konductor_core.values.identity import Kind
-from tests.controller.stage import Stage, eventually
+from tests.controller.stage import Stage, eventually, paced
 
 if TYPE_CHECKING:
     from konductor_core.controller.controller import Controller
@@ -76,8 +76,9 @@ async def test_an_expired_lease_leaves_the_status(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(S, "s", {"permits": 1})
         await stage.shown("s", S, available=1)
-        await stage.konductor.semaphore("s").acquire(holder="dead", ttl="700ms")
+        await stage.konductor.semaphore("s").acquire(holder="dead", ttl="1h")
         await stage.shown("s", S, inUse=1)
+        await stage.konductor.semaphore("s").renew("dead", ttl="700ms")
         await stage.shown("s", S, inUse=0, holders=[])
 
 
@@ -177,15 +178,14 @@ async def test_a_status_that_a_user_has_edited_is_corrected(any_server: Server) 
         await stage.shown("b", progress="0/2")
 
 
-async def test_a_burst_of_changes_costs_few_patches(any_server: Server) -> None:
-    async with Stage(any_server.url) as stage, stage.controller():
+async def test_a_burst_of_changes_is_patched_at_the_pace_of_the_work_queue(any_server: Server) -> None:
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.api.apply(B, "b", {"expected": 3_000})
         await stage.shown("b", arrived=0)
-        before = stage.api.patches("b")
-        for number in range(500):
-            await stage.konductor.barrier("b").arrive(f"arrival-{number}")
-        await stage.shown("b", arrived=500)
-        assert stage.api.patches("b") - before <= 10
+        with paced(stage, controller, "b"):
+            for number in range(500):
+                await stage.konductor.barrier("b").arrive(f"arrival-{number}")
+            await stage.shown("b", arrived=500)
 
 
 async def test_renewals_and_refused_requests_cause_no_patches(any_server: Server) -> None:

@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING
 
 from konductor_core.flows import leases
 from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.durations import HOUR
 from konductor_core.values.identity import Kind
 from tests.controller.stage import Stage, eventually
+from tests.support.clocks import AgeingClock
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
@@ -54,10 +56,13 @@ async def test_many_events_of_one_type_are_reported_together(any_server: Server)
         await stage.api.apply(S, "s", {"permits": 40})
         await stage.shown("s", S, available=40)
         for number in range(40):
-            await stage.konductor.semaphore("s").acquire(holder=f"dead-{number}", ttl="700ms")
+            await stage.konductor.semaphore("s").acquire(holder=f"dead-{number}", ttl="1h")
+        with any_server.client() as client:
+            AgeingClock(client).advance(HOUR)
+        await stage.konductor.semaphore("s").status()  # finds that all have expired
         await stage.shown("s", S, available=40, holders=[])
         await eventually(lambda: sum(each["count"] for each in stage.api.events("s")) == 40, "all are reported")
-        assert len(stage.api.events("s")) <= 10
+        assert len(stage.api.events("s")) == 1
 
 
 async def test_a_restarted_controller_reports_nothing_twice(any_server: Server) -> None:

@@ -210,7 +210,7 @@ async def test_a_pod_arrives_when_its_barrier_is_created_later(any_server: Serve
         await pods.end(stage, "p")
         await quiet(stage, controller)
         await stage.konductor.barrier("b").define(1)
-        await eventually(lambda: has(stage, uid), "it has arrived", 4.0)
+        await eventually(lambda: has(stage, uid), "it has arrived")
 
 
 async def has(stage: Stage, uid: str) -> bool:

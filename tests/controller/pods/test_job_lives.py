@@ -10,6 +10,7 @@ from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import JOBS, PODS
 from tests.controller.emulation.jobs import Job
 from tests.controller.stage import Stage, eventually
+from tests.support.tiers import extended
 
 SHAPES = {"single": (1, False), "shards": (3, True), "pool": (2, False)}
 TOTAL = 6
@@ -68,7 +69,7 @@ class Night:
         return is_quiet and barrier.arrived == finished == len(self.done)
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("KONDUCTOR_NIGHTS", "8"))))
+@pytest.mark.parametrize("seed", [0, *map(extended, range(1, int(os.environ.get("KONDUCTOR_NIGHTS", "8"))))])
 async def test_a_barrier_is_open_exactly_when_enough_distinct_participants_have_succeeded(
     any_server, seed, monkeypatch
 ):

@@ -14,6 +14,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
@@ -60,6 +61,7 @@ async def test_the_leases_of_a_deleted_pod_are_released(any_server: Server) -> N
         await only(stage)
 
 
+@pytest.mark.usefixtures("no_heartbeat")
 async def test_a_reclaimed_permit_goes_to_the_next_waiter(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -68,7 +70,7 @@ async def test_a_reclaimed_permit_goes_to_the_next_waiter(any_server: Server) ->
         waiting = asyncio.create_task(pods.acquire(stage, "b", wait=True))
         await stage.shown("s", S, inUse=1, waiting=1)
         await pods.end(stage, "a")
-        await asyncio.wait_for(waiting, 5)
+        await asyncio.wait_for(waiting, PATIENCE)
         await only(stage, "b")
 
 

@@ -11,6 +11,7 @@ from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.emulation.sharing import guest, share, until_shown, warehouse
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import NAME, connected, guarded, label, secret
+from tests.support.tiers import SERVERS
 
 __all__ = ["guarded"]
 
@@ -43,7 +44,7 @@ async def invited(stage):
     return urls
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 async def test_guests_reach_the_shared_namespace_and_gain_nothing_in_each_others(kind, fresh_server):
     async with Stage(fresh_server(kind, options={"requirepass": "sesame"}).url) as stage, stage.controller():
         await warehouse(stage)

@@ -15,8 +15,9 @@ from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.stage import Stage, eventually
+from tests.support.servers import PATIENCE, free_port
 from tests.support.servers import Kind as ServerKind
-from tests.support.servers import free_port
+from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer
@@ -64,7 +65,7 @@ def guarded(fresh_server: FreshServer) -> Server:
     return fresh_server(options={"requirepass": "sesame"})
 
 
-@pytest.mark.parametrize("kind", ["redis", "valkey"])
+@pytest.mark.parametrize("kind", SERVERS)
 async def test_a_namespace_with_the_label_has_a_user_that_reaches_only_it(
     kind: ServerKind, fresh_server: FreshServer
 ) -> None:
@@ -228,11 +229,11 @@ async def test_creating_a_user_again_keeps_its_connections(guarded: Server) -> N
         url = await connected(stage)
         with redis.Redis.from_url(url, decode_responses=True) as confined, confined.pubsub() as listener:
             listener.subscribe("konductor:{etl}:nudge")
-            assert listener.get_message(timeout=5) is not None
+            assert listener.get_message(timeout=PATIENCE) is not None
             await controller.redis_users.create("etl", str(parse_redis_url(url).password))
             with Konductor(url, namespace="etl") as k:
                 k.barrier("b").define(1)
-            message = listener.get_message(timeout=5)
+            message = listener.get_message(timeout=PATIENCE)
             assert message is not None
             assert message["data"] == "barrier/b"
 
@@ -253,7 +254,7 @@ async def test_waits_survive_the_loss_of_all_data_and_users(guarded: Server) -> 
             await eventually(lambda: usable(url), "the user is known again")
             await k.barrier("b").arrive("x", exist_timeout="10s")
             await held.release()
-            await asyncio.wait(waits, timeout=15)
+            await asyncio.wait(waits, timeout=PATIENCE)
             assert all(wait.done() for wait in waits)
 
 
@@ -261,6 +262,7 @@ async def take(k: AsyncKonductor) -> None:
     await (await k.semaphore("s").acquire(holder="waiting")).release()
 
 
+@pytest.mark.extended
 async def test_script_rights_stay_until_the_administrator_ends_them_or_gives_them_back(guarded):
     async def granted(choice):
         async with stage.controller(script_rights=ScriptRights.parse(choice)) as controller:

@@ -130,11 +130,11 @@ async def test_an_object_of_the_largest_size_arrives():
     """The API server takes 3 MB, and writes six bytes for some characters."""
     large = body("b", 6, text="x" * 18 * 2**20)
     async with followed(Script([(5, "a")], [[("ADDED", large), ("ADDED", body("c", 7))]])) as table:
-        await eventually(lambda: set(table.items) == {*"abc"}, "all are there", 10)
+        await eventually(lambda: set(table.items) == {*"abc"}, "all are there")
 
 
 @pytest.mark.parametrize("event", [("ADDED", {"metadata": {"resourceVersion": "6"}}), ("ADDED", []), ("ERROR", None)])
 async def test_an_event_that_cannot_be_read_ends_nothing(event):
     later = ("ADDED", body("c", 7))
     async with followed(Script([(5, "a"), (6, "a")], [[event, later], [later]])) as table:
-        await eventually(lambda: set(table.items) == {*"ac"}, "the others are there", 10)
+        await eventually(lambda: set(table.items) == {*"ac"}, "the others are there")

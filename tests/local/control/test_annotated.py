@@ -58,6 +58,7 @@ def moments(events: list[Event], kind: str) -> list[int]:
     return [event.at_ms for event in events if event.type == kind]
 
 
+@pytest.mark.extended
 def test_the_annotated_pipeline_runs_in_the_right_order(local: Local, k: Konductor) -> None:
     done = run_on(k, local, str(EXAMPLES / "etl-pipeline" / "annotated"))
     assert done.returncode == 0, done
@@ -75,6 +76,7 @@ def test_the_annotated_pipeline_runs_in_the_right_order(local: Local, k: Konduct
     assert re.fullmatch(r"transform-.* waited \w+ for barrier/extract-complete, until extract-\w+ arrived", transformed)
 
 
+@pytest.mark.extended
 def test_the_batches_never_hold_more_than_there_are(local: Local, k: Konductor) -> None:
     done = run_on(k, local, str(EXAMPLES / "batch-processing"))
     assert done.returncode == 0, done
@@ -90,6 +92,7 @@ def test_the_batches_never_hold_more_than_there_are(local: Local, k: Konductor) 
     assert "20 batches, 33,202 rows, 20 tokens" in done.stdout
 
 
+@pytest.mark.extended
 def test_pods_that_would_acquire_unscheduled_take_turns_in_the_same_queue(local: Local, k: Konductor) -> None:
     done = run_on(k, local, str(EXAMPLES / "gpu-jobs"))
     assert done.returncode == 0, done
@@ -125,6 +128,7 @@ def test_the_api_is_served_to_the_pod_on_its_socket(local: Local) -> None:
     assert (result.code, result.said()) == (0, ["200"])
 
 
+@pytest.mark.extended
 def test_an_acquire_that_times_out_fails_the_pod(local: Local) -> None:
     holder = annotated(job("first", "sleep 60"), acquire_semaphore="s")
     late = annotated(job("second", "true", job={"backoffLimit": 0}), acquire_semaphore="s", acquire_timeout="2s")
@@ -138,6 +142,7 @@ def test_an_acquire_that_times_out_fails_the_pod(local: Local) -> None:
     assert any("FAILED job/second" in line and "konductor-acquire: exit code 3" in line for line in result.lines)
 
 
+@pytest.mark.extended
 def test_a_pod_arrives_when_it_ends_once_for_each_index(local: Local, k: Konductor) -> None:
     indexed = annotated(
         job("many", "true", job={"completions": 2, "completionMode": "Indexed", "parallelism": 2}), arrive_barrier="b"
@@ -178,6 +183,7 @@ def test_a_pod_whose_barrier_fails_is_never_scheduled(local: Local) -> None:
     assert result.said() == []
 
 
+@pytest.mark.extended
 def test_a_pod_that_lost_its_lease_is_deleted_or_signalled_as_on_lost_says(local: Local) -> None:
     lose = "koncli semaphore force-release s $HOSTNAME"
     told = bare_pod("told", f"trap 'echo told; exit 0' TERM; {lose}; while :; do sleep 0.1; done")
@@ -214,6 +220,7 @@ def test_the_containers_after_a_sidecar_wait_for_its_startup_probe(local: Local,
     assert (result.code, result.said()) == (code, ["up"] if code == 0 else [])
 
 
+@pytest.mark.extended
 def test_a_signalled_pod_is_deleted_if_its_container_would_be_restarted(local):
     again = bare_pod("again", "koncli semaphore force-release s $HOSTNAME; sleep 60")
     again["spec"] |= {"restartPolicy": "OnFailure", "securityContext": {"runAsUser": 1000}}

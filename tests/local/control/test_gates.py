@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+import pytest
+
 from tests.local.control.test_annotated import annotated
 from tests.local.running import bare_pod, deployment, job, konductor
 
@@ -46,6 +48,7 @@ def test_a_gate_fails_when_an_object_of_its_conditions_has_failed(local: Local) 
     assert "ended with 6" in done.said()
 
 
+@pytest.mark.extended
 def test_a_gate_can_be_opened_manually_in_a_run(local: Local) -> None:
     done = local.run(
         gate("release"),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
 from tests.local.control.test_annotated import annotated
 from tests.local.running import job, konductor
 
@@ -29,6 +31,7 @@ def test_pods_wait_for_a_once_and_are_done_in_a_wait_group(local: Local) -> None
     assert said.index("waitgroup/parts is done: 2 added, none left") < said.index("] waitgroup/parts\n")
 
 
+@pytest.mark.extended
 def test_a_wait_names_the_job_that_is_missing(local: Local) -> None:
     meanwhile = "until koncli barrier status ready -o json | grep '\"waiting\": 1'; do sleep 0.1; done"
     done = local.run(

@@ -1,5 +1,7 @@
 """A local run counts participants by the rules of a cluster."""
 
+import pytest
+
 from tests.local.running import job, konductor
 
 INDEXED = {"completions": 2, "parallelism": 2, "completionMode": "Indexed", "backoffLimitPerIndex": 0}
@@ -11,6 +13,7 @@ def annotated(manifest, **annotations):
     return manifest
 
 
+@pytest.mark.extended
 def test_each_index_has_its_own_key_and_arrival_id(local):
     lock = "m/$(annotation:batch.kubernetes.io/job-completion-index)"
     shards = annotated(job("sync", "echo $KONDUCTOR_ARRIVAL_ID", job=INDEXED), acquire_mutex=lock)

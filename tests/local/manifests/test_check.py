@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
+
 from tests.local.pipelines import Maker, answer, disagreements
 
 if TYPE_CHECKING:
     from tests.local.running import Local
+
+pytestmark = pytest.mark.extended
+
 
 SAMPLE = range(23, 27)
 

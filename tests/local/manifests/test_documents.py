@@ -324,6 +324,7 @@ def test_a_generated_name_gets_a_suffix(tmp_path: Path) -> None:
     assert re.fullmatch("migrate-[a-z0-9]{5}", read(tmp_path, json.dumps(document)).jobs[0].name)
 
 
+@pytest.mark.extended
 def test_a_folder_for_kustomize_is_built_by_kubectl(tmp_path: Path) -> None:
     needs.program("kubectl")
     (tmp_path / "job.yaml").write_text(json.dumps(job("work", "true")), encoding="utf-8")

@@ -1,0 +1,187 @@
+"""Time that tests move, so that no result depends on the speed of the machine.
+
+FakeClock(monkeypatch)             stands still between moves, and can be set back; for fakeredis
+AgeingClock(client)                makes all that a real server stores older, by shifting every moment and TTL
+SteppedClock(monkeypatch, client)  does that, and puts the boot clock of this process forward by as much
+SkippingLoop()                     an event loop for code without sockets; it skips the time that it would sleep
+
+The first two have `now_ms()`, the server's time, and `advance(ms)`. A real server's own clock runs on meanwhile: a test
+that wants to be just before or just after a moment keeps a distance of a second.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from konductor_core.drivers import async_waits, waits
+from konductor_core.values.clock import boottime
+from tests.support.servers import eventually, until
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    import pytest
+    import redis
+
+__all__ = ["AgeingClock", "Clock", "FakeClock", "SkippingLoop", "SteppedClock"]
+
+_BOOT_CLOCK: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+
+# Shifts every moment of keys.py by ARGV[1] ms into the past: TTLs, scores that are moments, fields that are moments.
+_AGE: Final = """#!lua flags=allow-oom
+local shift = tonumber(ARGV[1])
+local function text(number) return string.format('%.0f', number) end
+local moment_scores = {
+  leases = true, ageing = true, arrivals = true, waiters = true, dirty = true, awaited = true, keys = true,
+  ends = true, wanted = true,
+}
+local moment_fields = {
+  'calm', 'watched', 'created', 'deadline', 'opened', 'failed', 'progress', 'since', 'aged', 'look', 'probed',
+  'evaluated', 'asked', 'offered', 'guarded', 'told', 'resumes', 'wanted',
+}
+
+for _, key in ipairs(redis.call('KEYS', 'konductor:*')) do
+  local kind = redis.call('TYPE', key).ok
+  if kind == 'zset' and moment_scores[string.match(key, '[^:]+$')] then
+    local rows = redis.call('ZRANGE', key, 0, -1, 'WITHSCORES')
+    for i = 1, #rows, 2 do
+      if rows[i + 1] ~= 'inf' then
+        local score = tonumber(rows[i + 1])
+        redis.call('ZADD', key, text(score < 0 and score + shift or score - shift), rows[i])
+      end
+    end
+  elseif kind == 'hash' then
+    for _, field in ipairs(moment_fields) do
+      local value = tonumber(redis.call('HGET', key, field) or '')
+      if value and value > 0 then
+        redis.call('HSET', key, field, text(value - shift))
+      end
+    end
+  end
+  local expires = redis.call('PEXPIRETIME', key)
+  if expires >= 0 then
+    redis.call('PEXPIREAT', key, text(expires - shift))
+  end
+end
+"""
+
+
+class Clock(Protocol):
+    """The server's time, and a way to let it pass."""
+
+    def now_ms(self) -> int: ...
+
+    def advance(self, ms: int) -> None: ...
+
+
+class FakeClock:
+    """Clock of fakeredis. It moves only with `advance`, which may also go back."""
+
+    START: Final = 1_800_000_000_000
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self._now_ms = self.START
+        monkeypatch.setattr(time, "time", lambda: self._now_ms / 1000)
+
+    def now_ms(self) -> int:
+        return self._now_ms
+
+    def advance(self, ms: int) -> None:
+        self._now_ms += ms
+
+
+class AgeingClock:
+    """A real server's time; `advance` makes everything older by as much."""
+
+    def __init__(self, client: redis.Redis) -> None:
+        self._client = client
+
+    def now_ms(self) -> int:
+        reply: Any = self._client.time()
+        return int(reply[0]) * 1000 + int(reply[1]) // 1000
+
+    def advance(self, ms: int) -> None:
+        self._client.eval(_AGE, 0, str(ms))
+
+
+class SteppedClock:
+    """The time of the library in this process and of a real server. A lease of an hour is outlasted in moments."""
+
+    LOOK: Final = 0.01
+    """Real seconds after which a pause of the library reads the clock again."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, client: redis.Redis) -> None:
+        self._server = AgeingClock(client)
+        self._ahead = self._paused_until = 0.0
+        read, pause, async_pause = time.clock_gettime, waits.Session._pause, async_waits.AsyncSession._pause
+        monkeypatch.setattr(time, "clock_gettime", lambda clock: read(clock) + self._ahead * (clock == _BOOT_CLOCK))
+
+        def pause_in_steps(waiter: waits.Session, seconds: float) -> bool:
+            return any(pause(waiter, step) for step in self._steps(seconds))
+
+        async def async_pause_in_steps(waiter: async_waits.AsyncSession, seconds: float) -> bool:
+            for step in self._steps(seconds):
+                if await async_pause(waiter, step):
+                    return True
+            return False
+
+        monkeypatch.setattr(waits.Session, "_pause", pause_in_steps)
+        monkeypatch.setattr(async_waits.AsyncSession, "_pause", async_pause_in_steps)
+
+    def advance(self, seconds: float) -> None:
+        """Let time pass, for the server first."""
+        self._server.advance(round(seconds * 1000))
+        self.suspend(seconds)
+
+    def suspend(self, seconds: float) -> None:
+        """Let time pass for this process alone."""
+        self._ahead += seconds
+
+    @property
+    def pause_left(self) -> float:
+        """Seconds until the end of the pause that the library began last."""
+        return self._paused_until - boottime()
+
+    def outlast(self, ttl: float) -> None:
+        """Let three TTLs pass, and give the one lease that this process renews its turn after each half."""
+        for is_renewed in self._halves(ttl):
+            until(is_renewed, "the lease is renewed")
+
+    async def async_outlast(self, ttl: float) -> None:
+        """Do what `outlast` does, for the lease of a task."""
+        for is_renewed in self._halves(ttl):
+            await eventually(is_renewed, "the lease is renewed")
+
+    def _halves(self, ttl: float) -> Iterator[Callable[[], bool]]:
+        for _ in range(6):
+            self._paused_until = 0.0  # it may be that of a renewal with another TTL
+            self.advance(ttl / 2)
+            yield lambda: self.pause_left > ttl / 6  # after a renewal it pauses for a third
+
+    def _steps(self, seconds: float) -> Iterator[float]:
+        end = self._paused_until = boottime() + seconds
+        while (left := end - boottime()) > 0:
+            yield min(left, self.LOOK)
+        yield 0.0
+
+
+class SkippingLoop(asyncio.SelectorEventLoop):
+    """An event loop whose time passes only while it would sleep, so that a busy machine changes no duration.
+
+    The loop of `looptime` rounds to microseconds, and never reaches a moment of the work queue that lies between two.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._now, select = 0.0, self._selector.select
+
+        def skip(timeout: float | None) -> list[Any]:
+            self._now += timeout or 0.0
+            return select(0)
+
+        self._selector.select = skip
+
+    def time(self) -> float:
+        return self._now
