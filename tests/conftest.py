@@ -101,11 +101,12 @@ def pytest_collection() -> Iterator[None]:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int | None:
-    """Answer `-n auto`: three workers for each core, as most tests wait more than they work.
+    """Answer `-n auto`: several workers for each core, as most tests wait more than they work.
 
     Single files and tests run without workers, which would have to start first.
     """
-    return 0 if all(".py" in each for each in config.args) else 3 * (os.cpu_count() or 1)
+    per_core = 3 if config.getoption("tier") == "quick" else 2  # browsers and races bring processes of their own
+    return 0 if all(".py" in each for each in config.args) else per_core * (os.cpu_count() or 1)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

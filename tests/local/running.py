@@ -146,14 +146,14 @@ class Local:
         command = [KONCLI, "local", "run", str(self.write(*documents)), *args]
         return Result(*forks.run(command, self.env(), self.folder, PATIENCE))
 
-    def start(self, *documents: Manifest, args: tuple[str, ...] = ()) -> Running:
+    def start(self, *documents: Manifest, args: tuple[str, ...] = (), cold: bool = False) -> Running:
         """Run the documents in the background."""
-        return self.start_files(str(self.write(*documents)), *args)
+        return self.start_files(str(self.write(*documents)), *args, cold=cold)
 
-    def start_files(self, *arguments: str) -> Running:
+    def start_files(self, *arguments: str, cold: bool = False) -> Running:
         """Run files or folders in the background."""
         command = [KONCLI, "local", "run", *arguments]
-        running = Running(forks.start(command, self.env(), self.folder))
+        running = Running(forks.start(command, self.env(), self.folder, cold=cold))
         self._running.append(running)
         return running
 

@@ -26,7 +26,7 @@ def gone(mark: str) -> bool:
 
 def test_the_processes_of_a_run_can_be_seen_while_it_runs(local: Local, mark: str, mounts: tuple[str, ...]) -> None:
     """The other tests rely on this."""
-    run = local.start(job(f"work-{mark}", STUBBORN.format(mark=mark)), args=mounts)
+    run = local.start(job(f"work-{mark}", STUBBORN.format(mark=mark)), args=mounts, cold=True)
     run.wait_for("ready")
     seen = "\n".join(processes(mark).values())
     for part in ("local run", "valkey-server", "sleep 301", "sleep 300", f"work-{mark}-"):

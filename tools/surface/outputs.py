@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -11,8 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tests.support import forks
-from tests.support.servers import PATIENCE, Server
+from tests.support.servers import Server
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -58,10 +58,10 @@ def _run(url: str, number: int) -> list[Entry]:
     found = []
     for line in map(str.strip, SCRIPTS[number].replace("\n", ";").split(";")):
         command = [str(Path(sys.executable).with_name("koncli")), *line.split(), "-o", "json"]
-        code, out, err = forks.run(command, env, Path.cwd(), PATIENCE)
-        document = json.loads(out or err[err.find("{") :])
+        done = subprocess.run(command, env=env, capture_output=True, text=True, check=False)  # noqa: S603 - our own
+        document = json.loads(done.stdout or done.stderr[done.stderr.find("{") :])
         checks = [f"check={each['name']}" for each in document["checks"]] if line == "doctor" else []
-        found += [(f"json {line}", item) for item in (f"exit={code}", *_keys(document, ""), *checks)]
+        found += [(f"json {line}", item) for item in (f"exit={done.returncode}", *_keys(document, ""), *checks)]
     return found
 
 
