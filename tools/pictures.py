@@ -80,7 +80,7 @@ def _use(k: Konductor, name: str) -> None:
 def _run(page: Page, folder: Path) -> None:
     """Show the example after its end."""
     with closing(Local(folder)) as local:
-        run = local.start_files(str(ROOT / "examples/etl-pipeline"), "--ui")
+        run = local.start_files(str(ROOT / "examples/etl-pipeline"), "--ui", cold=True)
         page.goto(run.wait_for("watch the run at ").split()[-1])
         run.wait_for("complete: 10 jobs")
         _save(page, "pipeline")

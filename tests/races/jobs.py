@@ -7,6 +7,7 @@ import random
 import select
 import signal
 import threading
+from collections import Counter
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
@@ -176,13 +177,19 @@ def start_often(link: Link, *, url: str, namespace: str, name: str, base: str, s
 
 
 def compete_for_keys(link: Link, *, url: str, namespace: str, name: str, keys: int, base: str, seed: int) -> None:
-    """Lock random keys of a mutex, a few of them much more often than the others."""
-    chance = random.Random(seed)
+    """Lock random keys of a mutex, a few of them much more often than the others.
+
+    It locks no key more than three times, so the history of a key holds all its events however long the race lasts.
+    """
+    chance, uses = random.Random(seed), Counter[int]()
     turn = 0
     with Konductor(url, namespace=namespace) as k:
         while not link.is_told():
             turn += 1
             holder, key = f"{base}/{turn}", int(keys * chance.random() ** 4)
+            if uses[key] == 3:
+                continue
+            uses[key] += 1
             link.say("asks", holder=holder)
             lease = k.mutex(name, key=f"key-{key}").lock(ttl=chance.uniform(0.2, 0.6), holder=holder)
             link.say_held(lease)

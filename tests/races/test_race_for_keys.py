@@ -24,7 +24,7 @@ pytestmark = pytest.mark.extended
 
 RACERS = 40
 KEYS = 200
-GRANTS = 80
+GRANTS = 50
 """Grants between two kills."""
 KILLS = 8
 

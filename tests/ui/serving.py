@@ -47,7 +47,7 @@ class Served:
 
 def serve(cli: Cli, *, port: int = 0, under: Sequence[str] = (), **env: str) -> Served:
     """Start `koncli ui`, `under` another program if one is given, and wait until it has printed its address."""
-    process = cli.start("ui", "--no-browser", f"--port={port}", under=under, **env)
+    process = cli.start("ui", "--no-browser", f"--port={port}", under=under, cold=True, **env)
     return Served(process, process.said("http://"))
 
 
