@@ -10,6 +10,7 @@ import pytest
 from konductor_core import Konductor
 from konductor_core.errors import BarrierFailed, Impossible, LeaseLost, Replaced, WaitTimeout
 from tests.scripts.bench import NAMESPACE
+from tests.support.clocks import SteppedClock
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -113,13 +114,14 @@ def test_threads_that_share_a_library_exclude_each_other(real: Bench, pool: Thre
     assert sem.status().in_use == 0
 
 
-def test_a_renewed_lease_outlives_its_ttl_and_a_lost_one_says_so(real: Bench) -> None:
-    sem = real.semaphore(1)
+def test_a_renewed_lease_outlives_its_ttl_and_a_lost_one_says_so(real, monkeypatch):
+    sem, clock = real.semaphore(1), SteppedClock(monkeypatch, real.client)
     lost: list[str] = []
-    lease = sem.acquire(timeout=0, ttl="300ms", renew=True, on_lost=lambda lease: lost.append(lease.holder))
-    until(lambda: sem.status().counters["renewals"] >= 5, "it was renewed over more than its TTL")
+    lease = sem.acquire(timeout=0, ttl=3600, renew=True, on_lost=lambda lease: lost.append(lease.holder))
+    clock.outlast(3600)
     assert not lease.lost.is_set()
     sem.force_release(lease.holder)
+    clock.advance(1800)
     assert lease.lost.wait(SOON)
     until(lambda: bool(lost), "on_lost was called")
     with pytest.raises(LeaseLost):

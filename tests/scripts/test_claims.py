@@ -56,14 +56,14 @@ def test_a_grant_whose_message_was_taken_lasts_for_the_claim_window(bench: Bench
     assert alive.wait().granted
 
 
-def test_a_waiter_that_has_just_asked_has_time_to_block(bench: Bench) -> None:
-    fill(bench)
-    slow, alive = bench.queue("a", "b")
-    bench.clock.advance(LATER)
+def test_a_waiter_that_has_just_asked_has_time_to_block(fake: Bench) -> None:
+    fill(fake)
+    slow, alive = fake.queue("a", "b")
+    fake.clock.advance(LATER)
     slow.wait()
     slow.kill()
-    release(bench)
-    bench.clock.advance(SOON)
+    release(fake)
+    fake.clock.advance(SOON)
     reply = alive.wait()
     assert (reply.code, 0 < reply.next_change_ms <= 150) == (Code.QUEUED, True), "it looks again when that is certain"
     assert slow.wait().granted
@@ -99,20 +99,20 @@ def test_a_waiter_that_was_skipped_alive_has_the_whole_claim_window_from_then_on
     assert slow.wait().granted
 
 
-def test_a_grant_of_several_objects_is_taken_back_everywhere(bench: Bench) -> None:
+def test_a_grant_of_several_objects_is_taken_back_everywhere(fake: Bench) -> None:
     for name in ("x", "y"):
-        bench.semaphore(1, name=name)
-    bench.k.semaphore("x").acquire(timeout=0, holder="other")
-    ended = bench.ask("a", several={"x": 1, "y": 1})
+        fake.semaphore(1, name=name)
+    fake.k.semaphore("x").acquire(timeout=0, holder="other")
+    ended = fake.ask("a", several={"x": 1, "y": 1})
     ended.wait()
     ended.kill()
-    bench.clock.advance(LATER)
-    release(bench)
-    alive = bench.ask("b", name="y")
+    fake.clock.advance(LATER)
+    release(fake)
+    alive = fake.ask("b", name="y")
     assert alive.wait().code == Code.QUEUED
-    bench.clock.advance(SOON)
+    fake.clock.advance(SOON)
     assert alive.wait().granted
-    assert bench.holders("x") == {}
+    assert fake.holders("x") == {}
 
 
 @pytest.mark.parametrize("dead", [30, extended(300)])

@@ -265,13 +265,13 @@ def test_a_pod_of_which_only_a_part_is_still_granted_begins_again_with_all(bench
     assert pod.container({"x": 1, "y": 1}).wait().granted
 
 
-def test_the_first_pod_is_told_when_a_lease_ends(bench: Bench) -> None:
-    bench.semaphore(1).acquire(timeout=0, ttl="10s", holder="other")
-    first, second, *_, last = park(bench, *"abcdefghi")
+def test_the_first_pod_is_told_when_a_lease_ends(fake: Bench) -> None:
+    fake.semaphore(1).acquire(timeout=0, ttl="10s", holder="other")
+    first, second, *_, last = park(fake, *"abcdefghi")
     assert first.standing.look_ms == pytest.approx(10 * SECOND, abs=SECOND)
     assert first.standing.look_ms < second.standing.look_ms
     assert last.standing.look_ms == -1
-    bench.clock.advance(10 * SECOND + 1)
+    fake.clock.advance(10 * SECOND + 1)
     first.standing  # noqa: B018 - it looks
     assert first.standing.state == Code.GRANTED
 
