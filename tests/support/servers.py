@@ -105,14 +105,14 @@ def until(condition: Callable[[], object], what: str, *, timeout: float = PATIEN
 
 async def eventually(condition: Callable[[], object], what: str, seconds: float = PATIENCE) -> None:
     """Do what `until` does, in an event loop. `condition` may return a coroutine."""
-    watch, interval = Stopwatch(), 0.005
+    watch = Stopwatch()
     while True:
         holds = condition()
         if await holds if asyncio.iscoroutine(holds) else holds:
             return
         if watch.is_past(seconds):
             raise AssertionError(f"not within {seconds:g} s: {what}")
-        await asyncio.sleep(interval := min(1.2 * interval, 0.05))  # a long wait leaves the processor to others
+        await asyncio.sleep(0.01)  # benchmarks time things by this, so it is their resolution
 
 
 @contextmanager
