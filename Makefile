@@ -44,7 +44,7 @@ demo: $(VENV)/.local ## run the ETL pipeline of examples/ on this machine
 	$(BIN)/koncli local run examples/etl-pipeline --then 'load-data --report --target=etl-data-pvc/warehouse.db'
 	@echo 'To watch it in the browser: $(BIN)/koncli local run examples/etl-pipeline --ui'
 
-test: $(VENV)/.all ## run the quick tier of the tests: every rule, and each program once; it needs no other program
+test: $(VENV)/.test ## run the quick tier of the tests: every rule, and each program once; it needs no other program
 	$(PYTEST) --tier quick $(PYTEST_ARGS)
 
 test-extended: $(VENV)/.all ## run the other tier; what a program is missing for is skipped, unless CI=true
@@ -156,6 +156,14 @@ INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-
 $(VENV)/.all: pyproject.toml $(VENV)/.made
 	@echo "installing koncli[all] into $(VENV)"
 	@$(INSTALL) --editable '.[all]'
+	@touch $@ $(VENV)/.test
+
+# The first process that imports the tests compiles them. Were that the workers, each of them would compile all.
+$(VENV)/.test: pyproject.toml $(VENV)/.made
+	@echo "installing koncli[test] into $(VENV)"
+	@$(INSTALL) --editable '.[controller,webhook,local,ui,test]'
+	@$(BIN)/python -m pytest --tier quick --collect-only tests/controller tests/webhook >/dev/null & \
+	  $(BIN)/python -m pytest --tier quick --collect-only --ignore tests/controller --ignore tests/webhook >/dev/null; wait
 	@touch $@
 
 # Not every platform has wheels of the extras. The demo then takes a server from the PATH, and its page has no graph.

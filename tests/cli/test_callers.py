@@ -86,6 +86,7 @@ def test_a_lock_taken_in_a_command_substitution_is_the_scripts(host: Cli) -> Non
     assert [line.split()[0] for line in rest] == ["renewed", "unlocked"], done
 
 
+@pytest.mark.extended
 def test_subshells_of_one_script_exclude_each_other_also_where_its_output_is_a_pipe(host: Cli) -> None:
     done = host.shell("(koncli lease acquire l; true); (koncli lease acquire l --timeout 0; exit $?)")
     assert done.code == 4, done

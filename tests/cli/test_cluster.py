@@ -99,6 +99,7 @@ def test_each_namespace_has_its_own_user(cli: Cli, kubectl: Kubectl, redis: Serv
         assert cli.ok("get", "mutexes", "-n", f"team-{name}", "-o", "name").out == f"mutex/{name}\n"
 
 
+@pytest.mark.extended
 def test_a_newer_koncli_than_the_controller_says_that_its_functions_are_missing(
     cli: Cli, kubectl: Kubectl, redis: Server
 ) -> None:
@@ -322,6 +323,7 @@ def test_as_a_plugin_koncli_has_the_name_that_was_typed(cli: Cli) -> None:
     assert "see kubectl konductor mutex --help" in cli.shell("kubectl-konductor mutex create-it").err
 
 
+@pytest.mark.extended
 def test_kubectl_completes_the_plugins_commands_objects_and_files(cli: Cli) -> None:
     cli.k.mutex("nightly").define()
     cli.k.mutex("weekly").define()
@@ -330,6 +332,7 @@ def test_kubectl_completes_the_plugins_commands_objects_and_files(cli: Cli) -> N
     assert cli.shell("kubectl_complete-konductor apply -f ''").out == ":0\n"
 
 
+@pytest.mark.extended
 def test_completion_looks_in_the_namespace_and_context_of_the_line(cli: Cli, kubectl: Kubectl) -> None:
     kubectl.secret("other", URL, context="prod")
     cli.ok("mutex", "create", "there", "-n", "other", "--context", "prod")

@@ -232,6 +232,7 @@ def test_behind_sentinels_the_master_is_examined(tmp_path: Path, fresh_server: F
     assert "redis+sentinel://" in sentinel["topology"]["remedy"]
 
 
+@pytest.mark.extended
 def test_of_a_cluster_the_namespaces_node_is_examined(tmp_path: Path, fresh_server: FreshServer) -> None:
     fresh_server("valkey")
     with ClusterSet("valkey", directory()) as cluster:

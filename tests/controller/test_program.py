@@ -48,6 +48,7 @@ def waiting_an_hour(module: str, constant: str) -> list[str]:
         (["--kubeconfig", "/nowhere/config"], "kubeconfig '/nowhere/config' does not exist"),
     ],
 )
+@pytest.mark.extended(after=1)
 def test_an_invalid_option_is_one_clear_error(arguments: list[str], said: str) -> None:
     ended = run(*arguments)
     assert ended.returncode == 64

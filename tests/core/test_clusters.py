@@ -61,6 +61,7 @@ def probe(folder):
     )
 
 
+@pytest.mark.extended
 def test_the_cluster_tests_leave_the_current_context_alone(machine):
     done, calls = machine("pytest", "tests/e2e/test_names.py", programs=["kubectl"])
     assert "need a cluster (make test-cluster)" in done.stdout.replace("needs", "need")

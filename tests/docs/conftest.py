@@ -33,7 +33,7 @@ exec "{program}" -p {port} "$@"
 _MAKE = """#!/bin/sh
 # The real targets with what is installed already; the tests themselves are not run once more.
 case "$1" in demo) dry= ;; *) dry=-n ;; esac
-exec "{program}" $dry -o {venv}/.all -o {venv}/.local VENV={venv} "$@"
+exec "{program}" $dry -o {venv}/.all -o {venv}/.test -o {venv}/.local VENV={venv} "$@"
 """
 
 

@@ -116,6 +116,7 @@ def test_alone_the_documents_two_extracts_leave_the_others_waiting(local: Local)
 
 
 @pytest.mark.parametrize("program", ["extract-data", "transform-data", "load-data"])
+@pytest.mark.extended
 def test_each_program_explains_itself(program: str) -> None:
     done = subprocess.run([BIN / program, "--help"], capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert (done.returncode, done.stderr) == (0, "")
@@ -133,6 +134,7 @@ def test_each_program_explains_itself(program: str) -> None:
         (["load-data", "--target=absent", "--report"], "unable to open database file"),
     ],
 )
+@pytest.mark.extended(after=1)
 def test_the_programs_say_what_is_wrong_in_one_line(tmp_path: Path, command: list[str], words: str) -> None:
     (tmp_path / "bad").write_text('{"a": 1}\n{"a": \n', encoding="utf-8")
     (tmp_path / "good").write_text('{"a": 1}\n', encoding="utf-8")

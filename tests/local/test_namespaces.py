@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from tests.local.running import Local, Manifest
     from tests.support.servers import Server
 
+pytestmark = pytest.mark.extended
+
 TEAMS = ("team-a", "team-b")
 EXAMPLE = Path(__file__).parents[2] / "examples" / "shared-warehouse"
 LIMITED = ("--timeout", "50s")

@@ -377,6 +377,7 @@ def test_a_child_that_was_forked_while_its_parent_asked_for_the_slots_of_a_clust
 
 
 @pytest.mark.parametrize("kind", SERVERS)
+@pytest.mark.extended
 def test_a_renewed_lease_outlives_a_crash_of_a_server_that_keeps_a_log(fresh_server, kind, monkeypatch):
     server = fresh_server(kind, options={"appendonly": "yes", "appendfsync": "always"})
     with Konductor(server.url, namespace="races") as k, server.client() as client:

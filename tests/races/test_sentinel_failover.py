@@ -80,6 +80,7 @@ def callers(server):
         return sum(each["cmd"] in {"fcall", "blpop"} for each in client.client_list())
 
 
+@pytest.mark.extended(after=1)
 def test_after_a_planned_failover_an_old_and_a_new_client_do_not_both_hold(sentinels, lock):
     former = never_demoted(sentinels.master)
     until(lambda: subscribers(sentinels), "the client listens")

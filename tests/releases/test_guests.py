@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from tests.cli.running import Cli
     from tests.support.servers import Server
 
-pytestmark = pytest.mark.parametrize("release", [SECOND], indirect=True)
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [SECOND], indirect=True)]
 
 
 @pytest.fixture

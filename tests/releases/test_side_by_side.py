@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
+pytestmark = pytest.mark.extended
+
 
 @contextmanager
 def koncli(url: str, path: str, folder: Path) -> Iterator[Cli]:

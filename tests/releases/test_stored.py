@@ -16,6 +16,8 @@ from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.support.servers import until
 
+pytestmark = pytest.mark.extended
+
 BY_THE_CLOCK = {"observedAt", "expiresIn", "nextChangeIn"}
 """Fields that change while nothing happens."""
 

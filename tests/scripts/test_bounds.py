@@ -18,6 +18,8 @@ from tests.scripts.test_state import ARGUMENTS, kind_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+pytestmark = pytest.mark.extended
+
 STEPS: Final = "STEPS = 10000"
 MOST_COMMANDS: Final = 3_000
 """With 100 steps in place of 10,000."""

@@ -310,6 +310,7 @@ def put_leases(bench: Bench, count: int) -> None:
         pipe.execute()
 
 
+@pytest.mark.extended
 def test_thousands_of_leases_that_end_together_are_freed_by_few_calls(bench: Bench) -> None:
     sem = bench.semaphore(6_000)
     put_leases(bench, 5_200)

@@ -272,6 +272,7 @@ def test_a_custom_resource_that_replaces_another_takes_over_the_living_leases_of
 
 
 @pytest.mark.parametrize("end", ["delete", "reset"])
+@pytest.mark.extended(after=1)
 def test_keys_that_are_held_without_an_end_vanish_after_their_object_has_ended(bench: Bench, end: str) -> None:
     semaphore = define(bench, "semaphore", permits=110)
     for holder in range(110):

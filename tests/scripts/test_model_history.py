@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import rule
 
@@ -52,5 +53,6 @@ class HistoryMachine(SemaphoreMachine):
         assert ((last.in_use, last.waiting) if last else (0, 0)) == (status.in_use, status.waiting)
 
 
+@pytest.mark.extended
 def test_the_history_of_a_semaphore_shows_the_load_that_it_had() -> None:
     try_out(lambda: HistoryMachine(None), profile(30, 1_000, 25))

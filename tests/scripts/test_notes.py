@@ -124,6 +124,7 @@ def test_the_history_tells_a_lease_from_its_request_to_its_end(bench: Bench) -> 
     ]
 
 
+@pytest.mark.extended
 def test_the_history_is_bounded(real: Bench) -> None:
     sem = real.semaphore(1)
     for n in range(400):

@@ -118,6 +118,7 @@ def test_on_term_it_gives_everything_back(pod: Pod) -> None:
 
 
 @pytest.mark.parametrize("delay", [0.03, 0.12, 0.25])
+@pytest.mark.extended(after=1)
 def test_a_term_that_comes_before_it_is_ready_gives_everything_back_too(pod: Pod, delay: float) -> None:
     acquired(pod, ttl="30s")
     keeper = pod.start("keep", cold=True)
@@ -469,6 +470,7 @@ def test_with_no_wait_it_fails_its_hook_holding_nothing_until_all_its_leases_are
 
 @pytest.mark.parametrize("on_lost,state", [("continue", "held"), ("delete-pod", "held"), ("signal", "lost")])
 @pytest.mark.parametrize("api", [(), ("--api", "--no-loopback")])
+@pytest.mark.extended(after=1)
 def test_a_lease_that_redis_has_kept_through_an_outage_is_held_until_the_pod_ends(
     fragile, fragile_server, on_lost, state, api
 ):

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 import pytest
-from playwright.sync_api import expect, sync_playwright
 
 from tests.cli.conftest import cli
 from tests.local.conftest import local, mark
@@ -34,6 +33,8 @@ PATIENCE_MS = 30_000
 @pytest.fixture(scope="package")
 def chromium() -> Iterator[Browser]:
     """Yield one browser for these tests. It ends with them: asyncio does not run in the thread that drives it."""
+    from playwright.sync_api import expect, sync_playwright
+
     program = needs.program("chromium")
     expect.set_options(timeout=PATIENCE_MS)
     with sync_playwright() as playwright:

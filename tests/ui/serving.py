@@ -97,3 +97,10 @@ def deadlock(k: Konductor, first: str = "merge-orders", second: str = "merge-cus
         k.mutex(name).lock(holder=holder, timeout=0)
     queue(k, "mutex/customers", first)
     queue(k, "mutex/orders", second)
+
+
+def expect(actual):
+    """Return Playwright's assertions, for modules that also have tests of the quick tier, which does not install it."""
+    from playwright import sync_api
+
+    return sync_api.expect(actual)

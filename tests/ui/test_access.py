@@ -10,14 +10,13 @@ from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import pytest
-from playwright.sync_api import expect
 
 from konductor_core.client import Konductor
 from konductor_core.storage.acl import tenant
 from tests.cli.kubectl import Kubectl
 from tests.support import needs
 from tests.support.servers import free_port
-from tests.ui.serving import serve
+from tests.ui.serving import expect, serve
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -54,6 +53,7 @@ def test_a_request_without_the_secret_learns_nothing(cli: Cli) -> None:
             assert "etl" not in text
 
 
+@pytest.mark.extended
 def test_a_name_that_points_to_this_machine_is_refused(cli: Cli) -> None:
     served = serve(cli)
     for host in ("attacker.example", "attacker.example:80", "127.0.0.1.attacker.example", "localhost.", ""):
@@ -61,6 +61,7 @@ def test_a_name_that_points_to_this_machine_is_refused(cli: Cli) -> None:
     assert answer(served.page("/etl"), Host="localhost:80")[0] == 200
 
 
+@pytest.mark.extended
 def test_a_request_that_cannot_be_read_leaves_no_trace_on_the_terminal(cli: Cli) -> None:
     served = serve(cli)
     assert answer(f"{served.origin}/{'x' * 9_000}")[0] == 400

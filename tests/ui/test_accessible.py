@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
     from tests.cli.running import Cli
 
+pytestmark = pytest.mark.extended
+
 SCHEMES: Final[tuple[Literal["light", "dark"], ...]] = ("light", "dark")
 WIDTHS: Final = (1280, 800, 360)
 LOOKS: Final = ("color-contrast", "link-in-text-block", "scrollable-region-focusable", "target-size")

@@ -1,10 +1,13 @@
 """The page shows a failed Job in red, in its own run."""
 
+import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect
 
 from tests.support.failed_jobs import LOGS, RERUN, failed, report
 from tests.ui.serving import serve
+
+pytestmark = pytest.mark.extended
 
 
 def test_the_grid_has_runs_by_stages_and_leads_to_the_repair(cli, page):

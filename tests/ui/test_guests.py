@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from playwright.sync_api import expect
-
 from koncli.ui.links import holder_url, url
-from tests.ui.serving import queue, serve
+from tests.ui.serving import expect, queue, serve
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page

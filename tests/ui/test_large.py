@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+import pytest
 from playwright.sync_api import expect
 
 from koncli.ui.namespaces import FOLLOWED
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
 
     from tests.cli.running import Cli
     from tests.support.servers import Server
+
+pytestmark = pytest.mark.extended
 
 
 def commands(client: redis.Redis) -> tuple[float, int]:

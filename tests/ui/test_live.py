@@ -7,6 +7,7 @@ import signal
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
+import pytest
 from playwright.sync_api import expect
 
 from konductor_core.client import Konductor
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from tests.cli.running import Cli
     from tests.conftest import FreshServer
     from tests.support.servers import Server
+
+pytestmark = pytest.mark.extended
 
 
 def test_a_deadlock_is_shown_on_top_until_the_command_that_the_page_offers_resolves_it(

@@ -6,6 +6,7 @@ import json
 from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qs, urlencode, urlsplit
 
+import pytest
 from playwright.sync_api import expect
 
 from konductor_core.storage import keys
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
     from konductor_core import Konductor
     from tests.cli.running import Cli
     from tests.support.servers import Server
+
+pytestmark = pytest.mark.extended
 
 IMAGE: Final = "<img src=x onerror=alert(1)>"
 NAMES: Final = (

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from playwright.sync_api import expect
 
 from koncli.follow import AT_ONCE
 from koncli.ui.histories import Histories
@@ -24,7 +23,7 @@ from tests.core.test_history import EVENTS, OBJECTS
 from tests.support.past import remember
 from tests.support.scenes import MINUTE, NOW, barrier, mutex
 from tests.support.servers import PATIENCE
-from tests.ui.serving import queue, serve
+from tests.ui.serving import expect, queue, serve
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

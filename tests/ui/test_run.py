@@ -7,11 +7,10 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from playwright.sync_api import expect
-
 from koncli.local.display.page import RunSource
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.settings.config import Settings
+from tests.ui.serving import expect
 
 if TYPE_CHECKING:
     from playwright.sync_api import Page

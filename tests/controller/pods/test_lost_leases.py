@@ -73,6 +73,7 @@ async def test_a_reported_loss_deletes_the_pod_unless_it_may_go_on_or_the_signal
 
 @pytest.mark.parametrize("end", ["expiry", "force", "reset", "deletion"])
 @pytest.mark.parametrize("on_lost", ["delete-pod", "signal"])
+@pytest.mark.extended(after=1)
 async def test_a_pod_whose_keeper_is_down_is_deleted_when_its_lease_ends(server, on_lost, end):
     async with Stage(server.url) as stage, stage.controller():
         semaphore = stage.konductor.semaphore("s")
@@ -123,6 +124,7 @@ async def test_a_pod_that_goes_on_without_its_lease_is_counted_until_it_ends(ser
 
 
 @pytest.mark.parametrize("what", ["released", "of its program", "before its start", "of its predecessor"])
+@pytest.mark.extended(after=1)
 async def test_other_ends_of_leases_are_no_losses(server, what):
     async with Stage(server.url) as stage, stage.controller():
         semaphore = stage.konductor.semaphore("s")

@@ -6,6 +6,8 @@ import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+import pytest
+
 from konductor_core.controller.pods import pod_permits
 from konductor_core.flows import parked
 from konductor_core.values.identity import Kind
@@ -14,8 +16,6 @@ from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
-    import pytest
-
     from konductor_core.models import SemaphoreStatus
     from tests.support.servers import Server
 
@@ -210,6 +210,7 @@ async def test_pods_ask_again_after_redis_has_lost_everything(any_server: Server
         await eventually(lambda: not is_gated(stage, "a"), "the pod is scheduled", 40)
 
 
+@pytest.mark.extended
 async def test_any_number_of_pods_costs_one_connection(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.konductor.semaphore("s").define(1)

@@ -87,6 +87,7 @@ async def test_leases_of_pods_that_ended_while_no_controller_ran_are_released_at
 @pytest.mark.parametrize(
     "metadata", [{}, {"labels": {}}, {"deletionTimestamp": "2026-12-14T22:30:00Z", "finalizers": ["example.org/x"]}]
 )
+@pytest.mark.extended(after=1)
 async def test_a_running_pod_keeps_its_lease_when_those_of_others_are_released(any_server, named, metadata):
     """The pod is watched, has no label, or terminates. Two rounds make sure that its own lease was checked."""
     async with Stage(any_server.url) as stage:
@@ -201,6 +202,7 @@ def _reads_a_pod(request: kmock.Request) -> bool:
 
 
 @pytest.mark.parametrize("end", ["deleted by force", "failed without its kubelet"])
+@pytest.mark.extended(after=1)
 async def test_a_pod_keeps_its_leases_until_its_keeper_stops(server, monkeypatch, end):
     monkeypatch.setattr(presence, "PRESENCE_TTL", 2_000)
     async with Stage(server.url) as stage, stage.controller():

@@ -212,6 +212,7 @@ def rights(client: redis.Redis) -> set[str]:
     return set(line.split())
 
 
+@pytest.mark.extended
 async def test_every_server_of_a_cluster_has_the_users(fresh_server: FreshServer) -> None:
     server = fresh_server(tcp=True, options={"cluster-enabled": "yes", "cluster-port": str(free_port())})
     with server.client(decode_responses=True) as admin:
@@ -238,6 +239,7 @@ async def test_creating_a_user_again_keeps_its_connections(guarded: Server) -> N
             assert message["data"] == "barrier/b"
 
 
+@pytest.mark.extended
 async def test_waits_survive_the_loss_of_all_data_and_users(guarded: Server) -> None:
     async with Stage(guarded.url) as stage, stage.controller():
         await stage.api.apply(Kind.BARRIER, "b", {"expected": 1})

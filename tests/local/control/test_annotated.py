@@ -104,6 +104,7 @@ def test_pods_that_would_acquire_unscheduled_take_turns_in_the_same_queue(local:
     assert done.stdout.count("is trained") == 12
 
 
+@pytest.mark.extended
 def test_a_pod_reads_its_grant_while_the_keeper_holds_it(local: Local, mounts: tuple[str, ...]) -> None:
     grants = "/var/run/konductor/grants/semaphore-s"
     script = (
@@ -175,6 +176,7 @@ def test_a_scheduling_gate_holds_a_pod_back_until_its_barrier_opens(local: Local
     assert "began" in result.said()
 
 
+@pytest.mark.extended
 def test_a_pod_whose_barrier_fails_is_never_scheduled(local: Local) -> None:
     gated = annotated(bare_pod("never", "echo began"), wait_barrier="b", wait_mode="schedule")
     result = local.run(konductor("Barrier", "b", expected=1, timeout="300ms"), gated)
@@ -204,6 +206,7 @@ def test_a_pod_that_lost_its_lease_is_deleted_or_signalled_as_on_lost_says(local
 @pytest.mark.parametrize(
     "probe,code", [({"exec": {"command": ["test", "-e", "/run-it/up"]}}, 0), ({"exec": {"command": ["false"]}}, 3)]
 )
+@pytest.mark.extended
 def test_the_containers_after_a_sidecar_wait_for_its_startup_probe(local: Local, probe: Any, code: int) -> None:
     mount = [{"name": "shared", "mountPath": "/run-it"}]
     sidecar = container(

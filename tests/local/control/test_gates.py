@@ -19,6 +19,7 @@ def gate(name: str, *conditions: tuple[Any, ...], **spec: Any) -> Manifest:
     return konductor("Gate", name, conditions=[dict(zip(fields, each, strict=False)) for each in conditions], **spec)
 
 
+@pytest.mark.extended
 def test_a_gate_opens_when_its_conditions_on_workloads_and_objects_hold(local: Local) -> None:
     wait = "koncli semaphore status slots -o name && koncli barrier arrive loaded a"
     done = local.run(

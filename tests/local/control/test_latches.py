@@ -12,6 +12,8 @@ from tests.local.running import job, konductor
 if TYPE_CHECKING:
     from tests.local.running import Local
 
+pytestmark = pytest.mark.extended
+
 
 def test_pods_wait_for_a_once_and_are_done_in_a_wait_group(local: Local) -> None:
     plan = "koncli waitgroup add parts --count 2 && koncli once run schema -- echo migrated"

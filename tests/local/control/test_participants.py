@@ -22,6 +22,7 @@ def test_each_index_has_its_own_key_and_arrival_id(local):
     assert sorted(line.split()[1] for line in result.said("konductor-acquire")) == ["mutex/m/0", "mutex/m/1"]
 
 
+@pytest.mark.extended
 def test_jobs_with_one_arrival_id_count_once(local):
     tries = (annotated(job(name, "true"), arrive_barrier="b", arrival_id="task") for name in ("one", "two"))
     result = local.run(konductor("Barrier", "b", expected=2), *tries)

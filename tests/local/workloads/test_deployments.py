@@ -19,6 +19,8 @@ from tests.local.running import container, deployment, job, konductor, processes
 if TYPE_CHECKING:
     from tests.local.running import Local
 
+pytestmark = pytest.mark.extended
+
 SERVE = "trap 'echo tidy; exit 0' TERM; echo serves; while :; do sleep 0.05; done"
 
 

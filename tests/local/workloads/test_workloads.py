@@ -13,6 +13,8 @@ from tests.local.running import bare_pod, container, deployment, job
 if TYPE_CHECKING:
     from tests.local.running import Local, Manifest
 
+pytestmark = pytest.mark.extended
+
 TIDY = "trap 'echo tidy; exit 0' TERM"
 """The first command of a container that may be stopped as soon as it is seen to run."""
 STAY = "while :; do sleep 0.05; done"
