@@ -153,15 +153,24 @@ clean: ## remove the virtual environment and all caches
 # A stamp for each set of extras; a change of pyproject.toml installs again. Python compiles what it imports; to compile
 # all that is installed takes as long as the rest.
 INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile
+# uv takes a sixth of pip's time, but does not read pip's settings. It gets the constraints; pip does the work where the
+# settings name another index or a proxy, and where uv fails.
+EDITABLE = editable() { \
+    settings=$$($(BIN)/python -m pip config list); \
+    ! echo "$$settings" | grep -Eq '\.(index-url|no-index|proxy)=' && $(INSTALL) uv 2>/dev/null && \
+    UV_NATIVE_TLS=1 $(BIN)/uv pip install --quiet --python $(BIN)/python --editable "$$1" 2>/dev/null \
+      $$(echo "$$settings" | sed -n "s/.*\.constraint='\(.*\)'/--constraint \1/p") \
+    || $(INSTALL) --editable "$$1"; \
+  }; editable
 $(VENV)/.all: pyproject.toml $(VENV)/.made
 	@echo "installing koncli[all] into $(VENV)"
-	@$(INSTALL) --editable '.[all]'
+	@$(EDITABLE) '.[all]'
 	@touch $@ $(VENV)/.test
 
 # The first process that imports the tests compiles them. Were that the workers, each of them would compile all.
 $(VENV)/.test: pyproject.toml $(VENV)/.made
 	@echo "installing koncli[test] into $(VENV)"
-	@$(INSTALL) --editable '.[controller,webhook,local,ui,test]'
+	@$(EDITABLE) '.[controller,webhook,local,ui,test]'
 	@$(BIN)/python -m pytest --tier quick --collect-only tests/controller tests/webhook >/dev/null & \
 	  $(BIN)/python -m pytest --tier quick --collect-only --ignore tests/controller --ignore tests/webhook >/dev/null; wait
 	@touch $@
