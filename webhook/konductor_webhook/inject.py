@@ -71,6 +71,13 @@ _MIRROR: Final = "kubernetes.io/config.mirror"
 _EVICTABLE: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 """Annotation with the local volumes that do not keep the cluster autoscaler from moving a pod."""
 
+_NAME_CONTAINERS: Final = (
+    "container.apparmor.security.beta.kubernetes.io/",
+    "container.seccomp.security.alpha.kubernetes.io/",
+    "kubectl.kubernetes.io/default-container",
+)
+"""Prefixes of annotations that name a container. The API server refuses AppArmor's for one that the pod lacks."""
+
 
 @dataclass(frozen=True, slots=True)
 class Injection:
@@ -153,7 +160,7 @@ def _without_work(pod: Json, wanted: Coordination, defaults: Defaults) -> Json:
     idle = Builder(wanted, defaults, (), resources, user, host_network=False, token=token_mounts(spec)).idle()
     if any(each["name"] == idle["name"] for each in named(spec, "containers", "spec.")):
         return pod
-    kept = {name: value for name, value in annotations.items() if not name.startswith(PREFIX)}
+    kept = {name: value for name, value in annotations.items() if not name.startswith((PREFIX, *_NAME_CONTAINERS))}
     kept[str(Annotation.STATUS)] = "does nothing: its index has succeeded in an earlier attempt"
     return _with(pod, kept, _with_volumes({**spec, "initContainers": [], "containers": [idle]}))
 
