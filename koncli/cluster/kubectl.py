@@ -34,26 +34,30 @@ class KubectlError(OSError):
     """kubectl has failed. The text is what it printed.
 
     `is_late` is true if a login program printed something first, which may have taken the time of the request.
+    `messages` also has that part, and `output` is the result as far as kubectl got.
     """
 
     is_late = False
+    messages = ""
+    output = ""
 
 
-def output_of(command: Sequence[str], env: Mapping[str, str]) -> str:
-    """Run kubectl and return its output. Raises `KubectlError`."""
+def output_of(command: Sequence[str], env: Mapping[str, str], *, is_quiet: bool = False) -> str:
+    """Run kubectl and return its output. If it `is_quiet`, no message is shown meanwhile. Raises `KubectlError`."""
     try:
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)  # noqa: S603 - no shell
     except OSError as error:
         raise KubectlError(f"kubectl cannot be run: {error.strerror}") from None
     with process:
         try:
-            output, errors, shown = _communicate(process)
+            output, errors, shown = (*process.communicate(), 0) if is_quiet else _communicate(process)
         except BaseException:
             process.kill()
             raise
     if process.returncode:
         failure = KubectlError(errors[shown:].decode(errors="replace"))
         failure.is_late = shown > 0
+        failure.messages, failure.output = errors.decode(errors="replace"), output.decode(errors="replace")
         raise failure
     return output.decode(errors="replace")
 

@@ -1,1 +1,5 @@
-"""`koncli rerun`: `survey` reads Jobs as `stages`, `plan` chooses among them, and `api` replaces them."""
+"""`koncli rerun`: `state` reads the cluster, `plan` decides, `preflight` checks the plan, and `replace` carries it out.
+
+`jobs`, `victims`, `arrivals`, `cron`, `ownership` and `plan` are pure. `api` runs kubectl, and `saved` keeps the Jobs
+that are being replaced in files.
+"""

@@ -1,124 +1,191 @@
-"""The Jobs of one namespace, read and replaced through kubectl, and so with the caller's own rights.
-
-A Job is deleted and created again under its name. In between, a file has it, so that an interrupted repair continues.
-"""
+"""The requests of a rerun. They go through kubectl, and so have the caller's own rights."""
 
 from __future__ import annotations
 
 import json
-import os
+import re
 import time
-from contextlib import suppress
-from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import TYPE_CHECKING, Any, Final
-from urllib.parse import quote
+from typing import TYPE_CHECKING, Final
 
 from koncli.cluster.kubectl import KubectlError, output_of
-from konductor_core.errors import Denied, KonductorError, Unavailable, one_line
-from konductor_core.pods.annotations import COORDINATED_LABEL, WORK
+from koncli.rerun.ownership import Owned
+from konductor_core.errors import Denied, Unavailable, one_line
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
-Json = dict[str, Any]
+    from koncli.rerun.jobs import Json
+    from koncli.rerun.ownership import Dependent
 
-DELETION_SECONDS: Final = 60
-"""The longest wait for the finalizers of a deleted Job."""
+ATTEMPTS: Final = 120
+"""How often a rerun asks whether a deleted Job is gone, and whether its quota is free."""
+PAUSE: Final = 0.5
+"""Seconds between two attempts."""
+
+_NOT_SEARCHED: Final = frozenset(
+    {
+        "events",
+        "events.events.k8s.io",
+        "pods.metrics.k8s.io",
+        "workloads.kueue.x-k8s.io",  # admits one attempt: the new Job needs a Workload of its own
+    }
+)
+_OWNERS: Final = (
+    r'jsonpath={range .items[*]}{.apiVersion}{"\t"}{.kind}{"\t"}{.metadata.name}{"\t"}{.metadata.uid}{"\t"}'
+    r'{.metadata.ownerReferences}{"\n"}{end}'
+)
+_CONTINUE: Final = "remove the cause, then repeat this command: it continues the repair"
 
 
-class JobApi:
-    """Calls in a `context` of kubeconfig, or without one as the pod. Methods raise `Denied` and `Unavailable`."""
+class Forbidden(Denied):
+    """The caller lacks a right."""
+
+
+class Rejected(Unavailable):
+    """The API server has answered that it does not accept a request."""
+
+
+class KubernetesApi:
+    """One namespace in a `context` of kubeconfig, or without one as the pod.
+
+    Methods raise `Forbidden`, `Rejected` and `Unavailable`.
+    """
 
     def __init__(self, context: str, namespace: str, env: Mapping[str, str]) -> None:
         self._kubectl = ("kubectl", *((f"--context={context}", "--request-timeout=60s") if context else ()))
-        self._namespace = namespace
+        self._namespace = f"--namespace={namespace}"
         self._env = env
         self._jobs = f"/apis/batch/v1/namespaces/{namespace}/jobs"
-        state = Path(env.get("XDG_STATE_HOME") or Path(env.get("HOME", ".")) / ".local/state")
-        self._folder = state / "koncli" / "rerun" / f"{quote(context, safe='')}_{namespace}"
+        self._cron_jobs = f"/apis/batch/v1/namespaces/{namespace}/cronjobs"
+        self._pods = f"/api/v1/namespaces/{namespace}/pods"
 
-    def jobs(self) -> list[Json]:
-        """Return all Jobs, also those that an interrupted repair has deleted."""
-        found = {each["metadata"]["name"]: each for each in self._call("get", self._jobs)["items"]}
-        for file in sorted(self._folder.glob("*.json")):
-            with suppress(FileNotFoundError):  # another repair has finished
-                saved = json.loads(file.read_text(encoding="utf-8"))
-                if found.setdefault(file.stem, saved)["metadata"]["uid"] != saved["metadata"]["uid"]:
-                    file.unlink()
-        return list(found.values())
+    def jobs(self) -> dict[str, Json]:
+        """Return all Jobs by name."""
+        return {job["metadata"]["name"]: job for job in self._request("get", self._jobs)["items"]}
 
     def cron_jobs(self) -> dict[str, Json]:
         """Return all CronJobs by name."""
-        found = self._call("get", f"/apis/batch/v1/namespaces/{self._namespace}/cronjobs")["items"]
-        return {each["metadata"]["name"]: each for each in found}
+        return {cron_job["metadata"]["name"]: cron_job for cron_job in self._request("get", self._cron_jobs)["items"]}
 
-    def work(self) -> dict[str, str]:
-        """Return the work of Jobs by their uids, as their pods name it."""
-        pods = self._call("get", f"/api/v1/namespaces/{self._namespace}/pods?labelSelector={COORDINATED_LABEL}")[
-            "items"
-        ]
-        return {
-            owner["uid"]: (pod["metadata"].get("annotations") or {}).get(WORK, "")
-            for pod in pods
-            for owner in pod["metadata"].get("ownerReferences") or ()
-        }
+    def pods(self) -> list[Json]:
+        """Return all pods."""
+        return list(self._request("get", self._pods)["items"])
 
-    def check(self, job: Json, manifest: Json) -> None:
-        """Ask the API server if it would replace a Job, without changing anything."""
-        if "uid" in job["metadata"]:
-            self._delete(job, dryRun=["All"])
-        harmless = ("(AlreadyExists)", "exceeded quota") if "uid" in job["metadata"] else ("(AlreadyExists)",)
-        self._call("create", f"{self._jobs}?dryRun=All", manifest, harmless=harmless)
+    def owned_objects(self) -> tuple[list[Owned], bool]:
+        """Return the objects of all kinds that have owners, and whether each kind could be listed."""
+        names, is_discovered = self._partial("api-resources", "--namespaced", "--verbs=list,delete", "--output=name")
+        resources = [name for name in names.split() if name not in _NOT_SEARCHED]
+        if not resources:
+            return [], False
+        rows, is_listed = self._partial("get", ",".join(resources), self._namespace, f"--output={_OWNERS}")
+        objects = []
+        for group, kind, name, uid, owners in re.findall(r"(?m)^(?:(\S+)/)?\w+\t(\w+)\t(.+)\t(\S+)\t(\[.*)$", rows):
+            objects.append(Owned(f"{kind.lower()}.{group}".rstrip("."), name, uid, json.loads(owners)))
+        return objects, is_discovered and is_listed
 
-    def delete(self, job: Json) -> None:
-        """Save a Job and delete it with its pods, unless another one has taken its name."""
-        if "uid" not in job["metadata"]:
-            return
-        try:
-            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-            draft = self._file(job).with_suffix(f".{os.getpid()}")
-            draft.write_text(json.dumps(job), encoding="utf-8")
-            draft.replace(self._file(job))
-        except OSError as error:
-            text = f"job/{job['metadata']['name']} cannot be saved in {self._folder}: {error.strerror}"
-            raise KonductorError(text, hint="set XDG_STATE_HOME to a writable directory") from None
-        self._delete(job)
+    def try_job(self, manifest: Json) -> None:
+        """Create a Job in a dry run. The server notices last of all that the name is taken."""
+        self._request("create", f"{self._jobs}?dryRun=All", manifest, harmless=("AlreadyExists",))
 
-    def create(self, job: Json, manifest: Json) -> None:
-        """Create the successor of a deleted Job, unless another caller has."""
-        name = manifest["metadata"]["name"]
-        for _ in range(DELETION_SECONDS):
-            found = self._call("create", self._jobs, manifest, harmless=("(AlreadyExists)",))
-            found = found or self._call("get", f"{self._jobs}/{name}", harmless=("(NotFound)",))
-            if found and found["metadata"]["uid"] != job["metadata"].get("uid"):
-                self._file(job).unlink(missing_ok=True)
+    def try_pod(self, manifest: Json) -> Json:
+        """Create a pod in a dry run; return it as the webhooks have changed it."""
+        return self._request("create", f"{self._pods}?dryRun=All", manifest)
+
+    def delete_job(self, name: str, uid: str, *, dry_run: bool = False) -> None:
+        """Delete a Job and nothing that it owns, unless another Job has taken its name."""
+        options = {"preconditions": {"uid": uid}, "propagationPolicy": "Orphan", "dryRun": ["All"] if dry_run else []}
+        self._request("delete", f"{self._jobs}/{name}", options, harmless=("NotFound", "Conflict"))
+
+    def delete_pods(self, names: Sequence[str], *, dry_run: bool = False) -> None:
+        """Delete pods and nothing that they own."""
+        options = ("--cascade=orphan", "--wait=false", "--ignore-not-found", *_dry_run(dry_run=dry_run))
+        for first in range(0, len(names), 500):
+            self._run("delete", "pods", *names[first : first + 500], self._namespace, *options)
+
+    def await_deletion(self, name: str, uid: str) -> None:
+        """Wait until a deleted Job is gone."""
+        for _ in _attempts():
+            if self._uid_of(name) != uid:
                 return
-            time.sleep(1)  # noqa: TID251 - kubectl would also wait for the successor that another caller has made
         raise Unavailable(f"job/{name} is still being deleted", hint="check its finalizers, then repeat this command")
 
-    def _file(self, job: Json) -> Path:
-        return self._folder / f"{job['metadata']['name']}.json"
+    def create_job(self, manifest: Json) -> str:
+        """Create a Job, unless another caller has; return its uid."""
+        name = manifest["metadata"]["name"]
+        problem = Unavailable(f"job/{name} is deleted as soon as it is created", hint=_CONTINUE)
+        for _ in _attempts():
+            try:
+                job = self._request("create", self._jobs, manifest, harmless=("AlreadyExists",))
+            except Rejected as error:
+                if "exceeded quota" not in error.message:  # a quota counts a deleted Job for a moment longer
+                    raise
+                problem = error
+                continue
+            if uid := job["metadata"]["uid"] if job else self._uid_of(name):
+                return str(uid)
+        raise problem
 
-    def _delete(self, job: Json, **more: object) -> None:
-        options = {"preconditions": {"uid": job["metadata"]["uid"]}, "propagationPolicy": "Background", **more}
-        self._call("delete", f"{self._jobs}/{job['metadata']['name']}", options, harmless=("(NotFound)", "(Conflict)"))
+    def change_owners(
+        self, dependent: Dependent, change: Callable[[list[Json]], list[Json]], *, dry_run: bool = False
+    ) -> None:
+        """Change the `ownerReferences` of an object, unless it is gone. A Job stays the same one through its rerun."""
+        fields = '--output=jsonpath={.metadata.uid}{"\\t"}{.metadata.resourceVersion}{"\\t"}{.metadata.ownerReferences}'
+        for _ in _attempts():
+            row = self._run("get", dependent.id, self._namespace, fields, harmless=("NotFound",))
+            uid, version, owners = row.split("\t") if row else ("", "", "")
+            if not uid or (uid != dependent.uid and dependent.resource != "job.batch"):
+                return
+            metadata = {"resourceVersion": version, "ownerReferences": change(json.loads(owners or "[]"))}
+            patch = ("--type=merge", f"--patch={json.dumps({'metadata': metadata})}", *_dry_run(dry_run=dry_run))
+            if self._run("patch", dependent.id, self._namespace, *patch, harmless=("Conflict", "NotFound")):
+                return
+        raise Unavailable(f"{dependent.id} changes too often for its owner to be set", hint=_CONTINUE)
 
-    def _call(self, verb: str, path: str, body: Json | None = None, *, harmless: tuple[str, ...] = ()) -> Json:
-        """Return the answer to a request; nothing for an error with one of the `harmless` texts."""
+    def _uid_of(self, name: str) -> str:
+        """Return the uid of the Job with this name, if any. Listing is a right that the rerun has used already."""
+        jobs = self._request("get", f"{self._jobs}?fieldSelector=metadata.name%3D{name}")["items"]
+        return next((job["metadata"]["uid"] for job in jobs), "")
+
+    def _request(self, verb: str, path: str, body: Json | None = None, *, harmless: Sequence[str] = ()) -> Json:
+        with NamedTemporaryFile("w", encoding="utf-8") as file:  # a login program may need kubectl's input
+            json.dump(body, file)
+            file.flush()
+            answer = self._run(verb, "--raw", path, *(() if body is None else ("-f", file.name)), harmless=harmless)
+        return dict(json.loads(answer or "{}"))
+
+    def _run(self, *arguments: str, harmless: Sequence[str] = ()) -> str:
+        """Return the output of kubectl; nothing if the server rejects the request for one of the `harmless` reasons."""
         try:
-            with NamedTemporaryFile("w", encoding="utf-8") as file:  # a login program may need kubectl's input
-                json.dump(body, file)
-                file.flush()
-                command = (*self._kubectl, verb, "--raw", path, *(() if body is None else ("-f", file.name)))
-                return dict(json.loads(output_of(command, self._env)))
+            return output_of((*self._kubectl, *arguments), self._env)
         except KubectlError as error:
-            text = one_line(" ".join(str(error).split()))
-            if any(each in str(error) for each in harmless):
-                return {}
-            if "cannot" in text and "(Forbidden)" in text:
-                hint = "a rerun needs to list Jobs, CronJobs and pods, and to get, create and delete Jobs"
-                raise Denied(text, hint=hint) from None
-            raise Unavailable(
-                text, hint="remove the cause, then repeat this command: it continues the repair"
-            ) from None
+            lines = (error.messages or str(error)).splitlines()
+        text = " ".join(line for line in lines if not line.startswith("Warning: "))
+        answer = re.search(r"Error from server(?: \((\w+)\))?|The .* is invalid", text)
+        if answer is None or answer[1] in {"InternalError", "ServiceUnavailable", "Timeout", "TooManyRequests"}:
+            raise Unavailable(one_line(text), hint=_CONTINUE)
+        if answer[1] in harmless:
+            return ""
+        if re.search(r'User ".*" cannot \w+ resource', text):
+            hint = "a rerun needs to list Jobs, CronJobs and pods, and to get, create and delete Jobs"
+            raise Forbidden(one_line(text), hint=hint)
+        raise Rejected(one_line(text), hint=_CONTINUE)
+
+    def _partial(self, *arguments: str) -> tuple[str, bool]:
+        """Return what kubectl could read of many kinds, and whether that is all. Few users may list every kind."""
+        try:
+            return output_of((*self._kubectl, *arguments), self._env, is_quiet=True), True
+        except KubectlError as error:
+            if re.search("Unable to connect to the server|connection to the server", str(error)):
+                raise Unavailable(one_line(str(error)), hint=_CONTINUE) from None
+            return error.output, False
+
+
+def _dry_run(*, dry_run: bool) -> tuple[str, ...]:
+    return ("--dry-run=server",) if dry_run else ()
+
+
+def _attempts() -> Iterator[None]:
+    for _ in range(ATTEMPTS):
+        yield
+        time.sleep(PAUSE)  # noqa: TID251 - the caller need not have the right to watch

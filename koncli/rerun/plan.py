@@ -1,108 +1,196 @@
-"""Chooses what a repair reopens and starts again."""
+"""Decide what a rerun reopens and starts again. Pure: `preflight` then tries the plan on the API server."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
+from koncli.rerun.arrivals import JobArrivals
+from koncli.rerun.victims import failed_in_wait
+from konductor_core.errors import Denied
 from konductor_core.explain.graph import failures, unmet
 from konductor_core.models import GateStatus
+from konductor_core.values.identity import ObjectRef
+from konductor_core.work.jobs import ranges_text
+from konductor_core.work.schedules import SCHEDULED
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from koncli.rerun.stages import Stage
+    from koncli.rerun.jobs import PipelineJob
+    from koncli.rerun.victims import History
     from konductor_core.models import Status
-    from konductor_core.values.identity import ObjectRef
+
+
+class Namespace(Protocol):
+    """What the plan needs to know of a namespace."""
+
+    @property
+    def jobs(self) -> Mapping[str, PipelineJob]:
+        """All Jobs by name."""
+
+    @property
+    def gates(self) -> Sequence[GateStatus]:
+        """The gates that are not open."""
+
+    def read(self, ref: ObjectRef, run: str) -> Status | None:
+        """Return the object that a pod of a run means by a name, if it exists."""
+
+    def history(self, status: Status) -> History:
+        """Return the past of a closed object."""
+
+    def active_jobs(self, cron_job: str) -> Sequence[str]:
+        """Return the names of a CronJob's Jobs that have not ended."""
+
+
+@dataclass(slots=True)
+class Start:
+    """A Job to start, and the indexes that it need not repeat. `note` says why it repeats others."""
+
+    job: PipelineJob
+    kept_indexes: set[int]
+    note: str = ""
+
+    @property
+    def reason(self) -> str:
+        """Why the Job is started, and which indexes it keeps."""
+        job = self.job
+        why = f"has failed: {job.reason}" if job.uid else f"for {job.body['metadata']['annotations'][SCHEDULED]}"
+        detail = f"keeps indexes {ranges_text(self.kept_indexes)}" if self.kept_indexes else self.note
+        return f"{why}; {detail}" if detail else why
 
 
 @dataclass(slots=True)
 class Plan:
-    """The objects to `reopen`, the Jobs to `start` with their complete indexes, and why other Jobs are `left` alone."""
+    """The objects to `reopen`, the Jobs to `start`, and why other Jobs are `left` alone.
+
+    Of the Jobs that are left, the `postponed` can start once another Job has ended, and the `done` are deleted Jobs
+    that need no successor. `at_risk` are objects with `onFailure: Fail` that have not failed yet: the controller may
+    be about to report a failed Job.
+    """
 
     reopen: list[Status] = field(default_factory=list)
-    start: list[tuple[Stage, set[int]]] = field(default_factory=list)
+    start: list[Start] = field(default_factory=list)
     left: dict[str, str] = field(default_factory=dict)
+    postponed: list[str] = field(default_factory=list)
+    done: list[str] = field(default_factory=list)
     at_risk: list[Status] = field(default_factory=list)
-    """Objects with `onFailure: Fail` that have not failed yet: the controller may be about to report a failed Job."""
 
 
-class Planner:
-    """Plans with all Jobs and gates of a namespace. `read` returns what a name means in a run, if that exists."""
+def make_plan(
+    namespace: Namespace, chosen: Sequence[PipelineJob], objects: Iterable[Status], *, all_indexes: bool, force: bool
+) -> Plan:
+    """Return the repair of these Jobs and objects, and of all that has failed because of them.
 
-    def __init__(
-        self, stages: Sequence[Stage], gates: Sequence[GateStatus], read: Callable[[ObjectRef, str], Status | None]
-    ) -> None:
-        self._stages = stages
-        self._gates = gates
-        self._read = read
-
-    def plan(self, chosen: Iterable[Stage], objects: Iterable[Status], *, all_indexes: bool) -> Plan:
-        """Return the repair of these Jobs and objects, and of all that has failed because of them."""
-        stages, found = self._with_victims(chosen)
-        found |= {each.ref: each for each in objects}
-        plan = Plan()
-        for stage in stages.values():
-            if why := self._why_not(stage):
-                plan.left[stage.job.name] = why
-            else:
-                plan.start.append((stage, set() if all_indexes else self._counted_indexes(stage)))
-            if not why or stage.job.is_active:
-                found |= self._statuses(stage.waits, stage.run)
-        for failure in (each for status in found.values() for each in failures(status)):
-            if failure.job and failure.job not in stages:
-                plan.left[failure.job] = "has failed too, and needs a rerun of its own"
-        due = [each for each in found.values() if getattr(each, "phase", "") == "Failed"]
-        plan.reopen = sorted(due, key=lambda each: isinstance(each, GateStatus))  # gates depend on the others
-        eager = (each for each in found.values() if getattr(each.spec, "on_failure", "") == "Fail")
-        plan.at_risk = [each for each in eager if getattr(each, "phase", "") == "Waiting"]
-        return plan
-
-    def _statuses(self, refs: Collection[ObjectRef], run: str) -> dict[ObjectRef, Status]:
-        return {status.ref: status for ref in sorted(refs) if (status := self._read(ref, run))}
-
-    def _with_victims(self, chosen: Iterable[Stage]) -> tuple[dict[str, Stage], dict[ObjectRef, Status]]:
-        """Return the Jobs with all that wait for them, directly or not, and the closed objects in between."""
-        stages, closed = {each.job.name: each for each in chosen}, dict["ObjectRef", "Status"]()
-        while True:
-            size = len(stages) + len(closed)
-            for stage in stages.values():
-                found = self._statuses(stage.arrives, stage.run).items()
-                closed |= {ref: each for ref, each in found if getattr(each, "phase", "") not in {"Open", "Done"}}
-            causes = {*closed, *(each.job.key for each in stages.values())}
-            closed |= {gate.ref: gate for gate in self._gates if any(each.object in causes for each in unmet(gate))}
-            for stage in self._stages:
-                if stage.job.outcome != "Complete" and closed.keys() & self._statuses(stage.waits, stage.run):
-                    stages.setdefault(stage.job.name, stage)
-            if size == len(stages) + len(closed):
-                return stages, closed
-
-    def _why_not(self, stage: Stage) -> str:
-        """Return why a Job is not started again, or nothing."""
-        if not stage.is_due:
-            return "is complete" if stage.job.outcome else "has not ended"
-        if stage.owner:
-            return f"has failed, and belongs to {stage.owner}: run that again"
-        last = max(
-            (stage, *(each for each in self._stages if (each.work, each.run) == (stage.work, stage.run))), key=_rank
-        )
-        return "" if last is stage else f"was repeated by job/{last.job.name}"
-
-    def _counted_indexes(self, stage: Stage) -> set[int]:
-        """Return the complete indexes whose arrivals still count. A gang needs all its workers."""
-        found = set() if stage.waits & stage.arrives else stage.complete_indexes
-        counted: dict[ObjectRef, set[str]] = {ref.parent: set() for ref in stage.arrives}
-        for ref, status in self._statuses(stage.arrives, stage.run).items():
-            for each in getattr(status, "arrivals", ()) or getattr(status, "finished", ()):
-                counted[ref.parent] |= {each.id, each.name}
-        return {
-            at
-            for at in found
-            if all({f"{stage.work}/{at}", f"{stage.job.name}-{at}"} & ids for ids in counted.values())
-        }
+    Raises `Denied` if a CronJob forbids it, unless `force` is given.
+    """
+    plan = Plan()
+    jobs, statuses = _with_victims(namespace, chosen)
+    for job in namespace.jobs.values():
+        if job.is_due and job.name not in jobs and (waits := _waits_among(namespace, job, statuses)):
+            awaited = next(iter(waits.values())).ref.id
+            plan.left[job.name] = f"has failed, but not in its wait for {awaited} in this run and epoch"
+    statuses |= {status.ref: status for status in objects}
+    for job in jobs.values():
+        arrivals = JobArrivals(job, _read_all(namespace, job.arrives, job.run))
+        if why := _why_not(namespace, job, arrivals):
+            plan.left[job.name] = why
+            plan.done += [] if job.exists else [job.name]
+        else:
+            plan.start.append(Start(job, set() if all_indexes else arrivals.indexes_to_keep()))
+        if not why or job.is_active:
+            statuses |= {status.ref: status for status in _read_all(namespace, job.waits, job.run).values()}
+    if not force:
+        _respect_forbid(namespace, plan)
+    for failure in (failure for status in statuses.values() for failure in failures(status)):
+        if failure.job and failure.job not in jobs:
+            plan.left.setdefault(failure.job, "has failed too, and needs a rerun of its own")
+    failed = [status for status in statuses.values() if _phase(status) == "Failed"]
+    plan.reopen = sorted(failed, key=lambda status: isinstance(status, GateStatus))  # gates depend on the others
+    eager = [status for status in statuses.values() if getattr(status.spec, "on_failure", None) == "Fail"]
+    plan.at_risk = [status for status in eager if _phase(status) == "Waiting"]
+    return plan
 
 
-def _rank(stage: Stage) -> tuple[bool, str, bool, str]:
+def _with_victims(
+    namespace: Namespace, chosen: Sequence[PipelineJob]
+) -> tuple[dict[str, PipelineJob], dict[ObjectRef, Status]]:
+    """Return the Jobs with all that they hold up, directly or not, and the closed objects in between."""
+    jobs, runs = {job.name: job for job in chosen}, {job.run for job in chosen if job.run}
+    candidates = [job for job in namespace.jobs.values() if not runs or not job.run or job.run in runs]
+    closed: dict[ObjectRef, Status] = {}
+    while True:
+        size = len(jobs) + len(closed)
+        for job in jobs.values():
+            targets = _read_all(namespace, job.arrives, job.run).values()
+            closed |= {status.ref: status for status in targets if _phase(status) not in {"Open", "Done"}}
+        causes = {*closed, *(ObjectRef("Job", job.namespace, job.name) for job in jobs.values())}
+        closed |= {gate.ref: gate for gate in namespace.gates if any(row.object in causes for row in unmet(gate))}
+        jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
+        if size == len(jobs) + len(closed):
+            return jobs, closed
+
+
+def _is_held_up(namespace: Namespace, job: PipelineJob, closed: Collection[ObjectRef]) -> bool:
+    """Tell if a Job waits for one of the closed objects, or has failed in that wait."""
+    if job.outcome == "Complete":
+        return False
+    waits = _waits_among(namespace, job, closed)
+    if job.is_active or job.deleted_ms is not None:  # the rerun that deleted it has decided already
+        return bool(waits)
+    return any(failed_in_wait(job, wait, namespace.history(status)) for wait, status in waits.items())
+
+
+def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> str:
+    """Return why a Job is not started again, or nothing."""
+    if not job.is_due:
+        return "is complete" if job.outcome else "has not ended"
+    if job.controller:
+        return f"has failed, and belongs to {job.controller}: run that again"
+    last = max([job, *attempts(namespace.jobs.values(), job)], key=_rank)
+    if last is not job:
+        return f"was repeated by job/{last.name}"
+    if arrivals.is_done():
+        return "its work has arrived at " + ", ".join(sorted({ref.parent.id for ref in job.arrives}))
+    return ""
+
+
+def attempts(jobs: Iterable[PipelineJob], job: PipelineJob) -> list[PipelineJob]:
+    """Return those of the Jobs that do the same work as this one, in the same run."""
+    return [other for other in jobs if (other.work, other.run) == (job.work, job.run)]
+
+
+def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
     """Order the attempts at one work: one that still runs comes last, else the newest."""
-    is_running = stage.job.is_active and not stage.is_due
-    return is_running, stage.body["metadata"].get("creationTimestamp", ""), not stage.is_due, stage.job.name
+    return job.is_active, job.created_ms, not job.is_due, job.name
+
+
+def _respect_forbid(namespace: Namespace, plan: Plan) -> None:
+    """Let no two Jobs of a CronJob with `concurrencyPolicy: Forbid` run. Of several, the first by name starts."""
+    started: dict[str, str] = {}
+    for start in sorted(plan.start, key=lambda start: start.job.name):
+        job = start.job
+        if job.cron_job is None or job.cron_job["spec"].get("concurrencyPolicy") != "Forbid":
+            continue
+        cron_job = job.cron_job["metadata"]["name"]
+        policy = f"cronjob/{cron_job} has concurrencyPolicy: Forbid"
+        if active := namespace.active_jobs(cron_job):
+            message = f"job/{job.name} cannot start: {policy}, and job/{active[0]} has not ended"
+            raise Denied(message, hint="repeat the command when it has ended, or add --force to run both at once")
+        if (first := started.setdefault(cron_job, job.name)) != job.name:
+            plan.start.remove(start)
+            plan.postponed.append(job.name)
+            plan.left[job.name] = f"needs a rerun once job/{first} has ended: {policy}"
+
+
+def _read_all(namespace: Namespace, refs: Collection[ObjectRef], run: str) -> dict[ObjectRef, Status]:
+    """Return the objects that exist, by the names that a Job has for them."""
+    return {ref: status for ref in sorted(refs) if (status := namespace.read(ref, run))}
+
+
+def _waits_among(namespace: Namespace, job: PipelineJob, refs: Collection[ObjectRef]) -> dict[ObjectRef, Status]:
+    return {wait: status for wait, status in _read_all(namespace, job.waits, job.run).items() if status.ref in refs}
+
+
+def _phase(status: Status) -> str | None:
+    return getattr(status, "phase", None)

@@ -1,0 +1,203 @@
+"""Try each step of a plan with a server-side dry run, and find what the failed Jobs own. Nothing is changed."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from koncli.rerun.api import Forbidden, Rejected
+from koncli.rerun.jobs import trial_pod
+from koncli.rerun.ownership import dependents_of, with_job, without_owners
+from konductor_core.errors import Denied, InvalidInput
+from konductor_core.pods.annotations import COORDINATED_LABEL, PREFIX
+from konductor_core.pods.coordination import Coordination
+from konductor_core.values.quantities import milli
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from koncli.rerun.api import KubernetesApi
+    from koncli.rerun.jobs import Json, PipelineJob
+    from koncli.rerun.ownership import Dependent, Owned
+    from koncli.rerun.plan import Start
+    from koncli.rerun.state import ClusterState
+
+_STAND_IN: Final = "konductor-done-before"
+"""The container that the webhook puts in place of the work of a kept index."""
+_UNCHANGED: Final = "nothing was changed"
+
+
+@dataclass(slots=True)
+class Replacement:
+    """A Job, the `manifest` of its successor, the `pods` to delete, and the objects that pass to the successor.
+
+    There is no manifest if an interrupted rerun has created the successor already.
+    """
+
+    job: PipelineJob
+    manifest: Json | None = None
+    pods: Sequence[Json] = ()
+    dependents: list[Dependent] = field(default_factory=list)
+
+
+class Preflight:
+    """Checks the Jobs of one plan. `warnings` say what it could not check, and what the rerun leaves behind.
+
+    A `dry_run` needs only the rights to read.
+    """
+
+    def __init__(self, api: KubernetesApi, state: ClusterState, *, dry_run: bool, try_pods: bool) -> None:
+        self._api = api
+        self._state = state
+        self._is_dry_run = dry_run
+        self._tries_pods = try_pods
+        self._owned: list[Owned] | None = None
+        self.warnings: list[str] = []
+
+    def check(self, starts: Sequence[Start], left: Sequence[str]) -> list[Replacement]:
+        """Return the steps that are known to work. A start loses the indexes that cannot be kept.
+
+        Raises `Denied` for a step that the cluster would refuse, and `Unavailable`.
+        """
+        state = self._state
+        replaced_uids = {start.job.uid for start in starts} | {
+            job.body["metadata"]["uid"] for job in state.saved.values()
+        }
+        replacements = []
+        for start in starts:
+            job = start.job
+            self._check_pods(start)
+            manifest = job.manifest(start.kept_indexes)
+            metadata = manifest["metadata"]
+            metadata["ownerReferences"] = without_owners(metadata["ownerReferences"], replaced_uids)
+            replacement = Replacement(job, manifest, dependents=self._saved_dependents(job.name))
+            may_replace = self._check_job(job, manifest)
+            if job.exists:
+                replacement.pods = job.pods if job.pods and (not may_replace or self._may_delete_pods(job)) else ()
+                self._find_dependents(replacement)
+            for dependent in replacement.dependents if may_replace else ():
+                self._check_dependent(job, dependent)
+            replacements.append(replacement)
+        successors = [state.jobs[name] for name in left if self._has_successor(name)]
+        return replacements + [Replacement(job, dependents=self._saved_dependents(job.name)) for job in successors]
+
+    def _has_successor(self, name: str) -> bool:
+        saved, job = self._state.saved.get(name), self._state.jobs.get(name)
+        return bool(saved and job and job.uid != saved.body["metadata"]["uid"])
+
+    def _saved_dependents(self, name: str) -> list[Dependent]:
+        return list(self._state.saved[name].dependents) if name in self._state.saved else []
+
+    def _check_job(self, job: PipelineJob, manifest: Json) -> bool:
+        """Try to delete a Job and to create its successor; return False if a dry run lacks the rights."""
+        try:
+            if job.exists:
+                self._api.delete_job(job.name, job.uid, dry_run=True)
+            self._api.try_job(manifest)
+        except Forbidden:
+            if not self._is_dry_run:
+                raise
+            self._warn("the new Jobs were not tried, and you cannot run this plan: you may not delete and create Jobs")
+            return False
+        except Rejected as error:
+            if not (job.uid and _fits_quota(error.message, "used")):  # the failed Job makes room for the new one
+                message = f"job/{job.name} cannot be started: {error.message}"
+                raise Denied(message, hint=f"{_UNCHANGED}; remove the cause, then repeat this command") from None
+        return True
+
+    def _check_pods(self, start: Start) -> None:
+        """Try one pod that works, and one that stands in for a kept index."""
+        job = start.job
+        if start.kept_indexes:
+            stand_in = self._try_pod(start, min(start.kept_indexes))
+            is_replaced = stand_in["spec"]["containers"][0]["name"] == _STAND_IN if stand_in else _is_injected(job)
+            if not is_replaced:
+                start.kept_indexes, start.note = set(), "repeats all indexes, as the webhook does not change its pods"
+        self._try_pod(start, next((index for index in job.indexes if index not in start.kept_indexes), 0))
+
+    def _try_pod(self, start: Start, index: int) -> Json | None:
+        """Return a pod of the new Job as the cluster would store it; None if that cannot be tried now."""
+        job = start.job
+        if not self._tries_pods:
+            return None
+        try:
+            return self._api.try_pod(trial_pod(job.manifest(start.kept_indexes), job.cron_job, index))
+        except Forbidden:
+            self._tries_pods = False
+            self._warn("the pods of the new Jobs were not tried: you may not create pods")
+        except Rejected as error:
+            if _fits_quota(error.message, "requested"):
+                self._warn(f"the pods of job/{job.name} have to wait for their quota: {error.message}")
+                return None
+            is_kept = index in start.kept_indexes
+            what = f"the pod that stands in for its complete index {index}" if is_kept else "its pods"
+            remedy = "add --all-indexes to repeat that index" if is_kept else "remove the cause"
+            raise Denied(
+                f"job/{job.name} cannot be started, as the cluster refuses {what}: {error.message}",
+                hint=f"{_UNCHANGED}; {remedy}, or add --skip-pod-check if only your own pods are refused",
+            ) from None
+        return None
+
+    def _find_dependents(self, replacement: Replacement) -> None:
+        job = replacement.job
+        if self._owned is None:
+            self._owned, is_complete = self._api.owned_objects()
+            if not is_complete:
+                self._warn("you cannot list every kind: if a failed Job owns such an object, it stays without an owner")
+        known = {dependent.id for dependent in replacement.dependents}
+        owned = dependents_of(job.uid, {pod["metadata"]["uid"] for pod in replacement.pods}, self._owned)
+        replacement.dependents += [dependent for dependent in owned if dependent.id not in known]
+
+    def _may_delete_pods(self, job: PipelineJob) -> bool:
+        try:
+            self._api.delete_pods([job.pods[0]["metadata"]["name"]], dry_run=True)
+        except (Forbidden, Rejected) as error:
+            if job.spec.get("manualSelector"):
+                message = f"the new job/{job.name} would adopt the failed pods by its manualSelector: {error.message}"
+                raise Denied(
+                    message, hint=f"{_UNCHANGED}; get the right to delete pods, or have them deleted"
+                ) from None
+            command = f"kubectl -n {job.namespace} delete pods -l controller-uid={job.uid}"
+            self._warn(f"the ended pods of job/{job.name} stay, as you may not delete them. To remove them: {command}")
+            return False
+        return True
+
+    def _check_dependent(self, job: PipelineJob, dependent: Dependent) -> None:
+        def handed_over(owners: list[Json]) -> list[Json]:
+            return with_job(without_owners(owners, {job.uid}), dependent, job.name, "dry-run")
+
+        try:
+            self._api.change_owners(dependent, handed_over, dry_run=True)
+        except (Forbidden, Rejected) as error:
+            raise Denied(
+                f"job/{job.name} owns {dependent.id}, which cannot pass to the new Job: {error.message}",
+                hint=f"{_UNCHANGED}; get the right to get and patch it, or have its ownerReference removed",
+            ) from None
+
+    def _warn(self, text: str) -> None:
+        if text not in self.warnings:
+            self.warnings.append(text)
+
+
+def _is_injected(job: PipelineJob) -> bool:
+    """Tell without a dry run if the webhook changes the pods of the new Job. It has labelled the former ones."""
+    annotations = trial_pod(job.manifest(), job.cron_job, 0)["metadata"]["annotations"]
+    if not Coordination.from_annotations(annotations).inject:
+        return False
+    if job.pods:
+        return all(COORDINATED_LABEL in (pod["metadata"].get("labels") or {}) for pod in job.pods)
+    return any(name.startswith(PREFIX) for name in annotations)
+
+
+def _fits_quota(message: str, part: str) -> bool:
+    """Tell if a request was refused for a quota whose limits are at least the amounts `requested`, or those `used`."""
+    parts = dict(re.findall(r"(requested|used|limited): (\S+)", message.partition("exceeded quota")[2]))
+    try:
+        amounts, limits = (dict(re.findall(r"([^,=]+)=([^,]+)", parts[name])) for name in (part, "limited"))
+        return all(
+            milli(amount, name, may_be_zero=True) <= milli(limits[name], name, may_be_zero=True)
+            for name, amount in amounts.items()
+        )
+    except (KeyError, InvalidInput):
+        return False

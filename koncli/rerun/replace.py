@@ -1,0 +1,67 @@
+"""Carry out a plan that has passed its preflight.
+
+Each step may be repeated, and the Jobs are saved before the first one. So the same command finishes a rerun that was
+interrupted anywhere, or that has lost a reply. At no moment does an object refer to an owner that is gone.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from koncli.rerun.ownership import with_job, without_owners
+from koncli.rerun.saved import SavedJob
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from koncli.rerun.api import KubernetesApi
+    from koncli.rerun.plan import Plan
+    from koncli.rerun.preflight import Replacement
+    from koncli.rerun.saved import SavedJobs
+    from konductor_core.client import Konductor
+
+
+def delete_jobs(
+    api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacement], chosen: Sequence[str], now_ms: int
+) -> None:
+    """Save the failed Jobs, free their dependents, and delete the Jobs and their pods.
+
+    A later rerun of one of these Jobs, or of those that the caller has `chosen`, continues this one.
+    """
+    failed = [step for step in steps if step.manifest and step.job.exists]
+    repair = sorted({*chosen, *(step.job.name for step in steps)})
+    for step in failed:
+        saved.write(SavedJob(step.job.body, step.dependents, repair, step.job.work, now_ms))
+    for step in failed:
+        uids = {step.job.uid, *(pod["metadata"]["uid"] for pod in step.pods)}
+        for dependent in step.dependents:  # the garbage collector may not know a new kind or object yet
+            api.change_owners(dependent, partial(without_owners, uids=uids))
+    for step in failed:
+        api.delete_pods([pod["metadata"]["name"] for pod in step.pods])
+        api.delete_job(step.job.name, step.job.uid)
+    for step in failed:
+        api.await_deletion(step.job.name, step.job.uid)
+
+
+def reopen(client: Konductor, plan: Plan, timeout: str | None) -> None:
+    """Reopen the objects. Call it when no failed Job can fail them again, and before a new Job waits for them."""
+    for status in (*plan.at_risk, *plan.reopen):
+        name, key = status.name, status.key or None
+        if status.kind is Kind.BARRIER:
+            client.barrier(name, key=key).reopen(timeout)
+        elif status.kind is Kind.WAITGROUP:
+            client.waitgroup(name, key=key).reopen()
+        else:
+            client.gate(name, key=key).reset()
+
+
+def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacement]) -> None:
+    """Create the new Jobs, and give them the dependents of the failed ones. A dependent may be one of these Jobs."""
+    steps = sorted(steps, key=lambda step: not step.job.uid)  # the Jobs that were deleted get their quota back first
+    uids = [api.create_job(step.manifest) if step.manifest else step.job.uid for step in steps]
+    for step, uid in zip(steps, uids, strict=True):
+        for dependent in step.dependents:
+            api.change_owners(dependent, partial(with_job, dependent=dependent, job_name=step.job.name, job_uid=uid))
+        saved.remove(step.job.name)

@@ -1,0 +1,120 @@
+"""Decide whether a Job has failed in its wait for an object, and so because of the Jobs that keep it closed. Pure.
+
+A rerun starts such a victim without being asked to. A Job that may have failed for a reason of its own is left alone:
+it may have done half of its work.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from koncli.rerun.jobs import time_ms
+from konductor_core.errors import Failed, WaitTimeout
+from konductor_core.pods.annotations import JOB_INDEX, SCHEDULING_GATE
+from konductor_core.work.attempts import called
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from koncli.rerun.jobs import Json, PipelineJob
+    from konductor_core.models import Event, Status
+    from konductor_core.values.identity import ObjectRef
+
+_WAIT_EXIT_CODES: Final = (WaitTimeout.exit_code, Failed.exit_code)
+_CREATION_LAG_MS: Final = 5_000
+"""An object and a Job that are applied together begin at most this far apart."""
+_OPENINGS: Final = frozenset({"opened", "done"})
+_EPOCH_STARTS: Final = frozenset({"created", "replaced", "reset"})
+
+
+class History(NamedTuple):
+    """The past of a closed object, in ms since 1970. No wait that began after `closed_ms` has got past it.
+
+    `failed_waiters` are the pods whose waits its failure has ended.
+    """
+
+    epoch_ms: int
+    closed_ms: int
+    has_failed: bool
+    failed_waiters: frozenset[str]
+
+    @classmethod
+    def of(cls, status: Status, parent: Status, events: Sequence[Event]) -> History:
+        """Read the events of an object, oldest first. `parent` is the keyed object of a key, else the object itself.
+
+        The first wait creates a key, so a key that was not reset has been closed for as long as its parent exists.
+        """
+        starts = [event.type for event in events if event.type in _EPOCH_STARTS]
+        was_reset = starts[-1:] == ["reset"]
+        closed_ms = status.created_ms if was_reset else parent.created_ms - _CREATION_LAG_MS
+        is_open, waiters = False, set[str]()
+        for event in events:
+            if event.type == "waited":
+                waiters |= set() if is_open else {event.who}
+                continue
+            if is_open or event.type in _OPENINGS:
+                closed_ms = max(closed_ms, event.at_ms)
+            is_open = event.type in _OPENINGS
+        epoch_ms = status.created_ms // 1000 * 1000  # as exact as the times of Kubernetes
+        return cls(epoch_ms, closed_ms, getattr(status, "phase", None) == "Failed", frozenset(waiters))
+
+
+def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
+    """Tell if a failed Job has failed in one of its `waits`, in the present epoch of that object."""
+    if job.ended_ms < history.epoch_ms:
+        return False
+    if job.failure and job.failure.container:
+        return _reported_in_wait(job, wait, job.failure.container, job.failure.reason)
+    pods = _last_failed_pods(job.pods)
+    is_past_deadline = job.reason == "DeadlineExceeded"
+    if pods and not is_past_deadline:
+        return all(_pod_failed_in_wait(job, pod, wait, history) for pod in pods)
+    # The Job controller has deleted the last pods. A command may also fail before it reaches its wait.
+    was_waiting = wait in job.annotated_waits or is_past_deadline or history.has_failed
+    return was_waiting and (job.created_ms or history.epoch_ms) >= history.closed_ms
+
+
+def _last_failed_pods(pods: Sequence[Json]) -> list[Json]:
+    """Return the failed pod that was created last, of each index."""
+    failed = [pod for pod in pods if pod["status"]["phase"] == "Failed"]
+    failed.sort(key=lambda pod: pod["metadata"]["creationTimestamp"])
+    return list({(pod["metadata"].get("annotations") or {}).get(JOB_INDEX): pod for pod in failed}.values())
+
+
+def _pod_failed_in_wait(job: PipelineJob, pod: Json, wait: ObjectRef, history: History) -> bool:
+    spec, status = pod["spec"], pod["status"]
+    if {"name": SCHEDULING_GATE} in (spec.get("schedulingGates") or ()):
+        return wait in job.annotated_waits and _is_about(status.get("message"), wait)
+    containers = {container["name"]: container for container in (*spec.get("initContainers", ()), *spec["containers"])}
+    for state in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+        container, end = containers[state["name"]], state["state"].get("terminated", {})
+        if not end.get("exitCode") or container.get("restartPolicy") == "Always":  # a sidecar fails no pod
+            continue
+        if container["name"].startswith("konductor-"):
+            return wait.id in container["args"] and _is_about(end.get("message"), wait)
+        if not _calls_wait(container, wait):
+            return False
+        was_closed = time_ms(end.get("startedAt")) >= history.closed_ms
+        return pod["metadata"]["name"] in history.failed_waiters or (was_closed and end["exitCode"] in _WAIT_EXIT_CODES)
+    return False
+
+
+def _reported_in_wait(job: PipelineJob, wait: ObjectRef, container: str, reason: str) -> bool:
+    """Judge a deleted Job by the container and the reason that the controller has reported."""
+    if container.startswith(("konductor-wait-", "konductor-acquire")):
+        return wait in job.annotated_waits
+    exit_code = re.search(r"exited with code (\d+)", reason)
+    return wait not in job.annotated_waits and exit_code is not None and int(exit_code[1]) in _WAIT_EXIT_CODES
+
+
+def _calls_wait(container: Json, wait: ObjectRef) -> bool:
+    steps = called({"containers": [container]}, wait.namespace)
+    return any(step.verb == "wait" and step.ref == wait for step in steps)
+
+
+def _is_about(message: str | None, wait: ObjectRef) -> bool:
+    """Tell if an error may be that of one wait. One container does several waits, and may acquire after them."""
+    error = re.split(r"(?m)^error: ", message or "")[-1]
+    named = re.search(r"\b(?:barrier|waitgroup|gate|once|semaphore|lease|mutex|rwmutex)/[-.a-z0-9]+", error)
+    return named is None or named[0] == wait.parent.id

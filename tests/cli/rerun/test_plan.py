@@ -1,0 +1,265 @@
+"""What a rerun starts, reopens and leaves alone."""
+
+import pytest
+
+from koncli.rerun.jobs import PipelineJob
+from koncli.rerun.plan import Start, make_plan
+from koncli.rerun.victims import History
+from konductor_core.errors import Denied
+from konductor_core.models import GateStatus
+from konductor_core.work.schedules import SCHEDULED
+from tests.cli.rerun.given import (
+    MINUTE,
+    T0,
+    barrier,
+    cron_job_of,
+    ended,
+    failure_of,
+    gate,
+    job_of,
+    pod_of,
+    spec_of,
+    stamp,
+    waiter,
+    waitgroup,
+)
+
+
+class Namespace:
+    def __init__(self, *contents):
+        self.jobs = {job.name: job for job in contents if isinstance(job, PipelineJob)}
+        self.statuses = {status.ref: status for status in contents if not isinstance(status, PipelineJob)}
+        self.gates = [status for status in contents if isinstance(status, GateStatus)]
+
+    def read(self, ref, run):
+        return self.statuses.get(ref._replace(key=ref.key or run)) or self.statuses.get(ref)
+
+    def history(self, status):
+        return History.of(status, status, [])
+
+    def active_jobs(self, cron_job):
+        owned = [job for job in self.jobs.values() if job.cron_job and job.cron_job["metadata"]["name"] == cron_job]
+        return [job.name for job in owned if job.is_active]
+
+    def plan(self, *chosen, objects=(), all_indexes=False, force=False):
+        jobs = [self.jobs[job] if isinstance(job, str) else job for job in chosen]
+        return make_plan(self, jobs, objects, all_indexes=all_indexes, force=force)
+
+
+def started(plan):
+    return [start.job.name for start in plan.start]
+
+
+def job(name, outcome="Failed", *, pods=(), deleted=None, ended=20, **annotations):
+    return job_of(name, spec_of(**annotations), outcome, pods=pods, deleted=deleted, ended=ended)
+
+
+EXTRACT, A, B = job("extract", arrive_barrier="a"), barrier("a"), barrier("b")
+REPORT = job("report", wait_barrier="b")
+OWN_FAILURE = [pod_of(waiter(0), main=ended("main", 9))]
+NO_VICTIM = "has failed, but not in its wait for barrier/a in this run and epoch"
+
+
+@pytest.mark.parametrize(
+    "others, starts, reopens, left",
+    [
+        pytest.param([], "", "", {}, id="its barrier does not exist"),
+        pytest.param([A, B, REPORT], "", "barrier/a", {}, id="an unrelated failure"),
+        pytest.param(
+            [A, B, REPORT, job("load", wait_barrier="a", arrive_barrier="b")],
+            "load report",
+            "barrier/a barrier/b",
+            {},
+            id="victims of victims",
+        ),
+        pytest.param(
+            [barrier("a", "Waiting"), B, REPORT, job("load", "", wait_barrier="a", arrive_barrier="b")],
+            "report",
+            "barrier/b",
+            {"load": "has not ended"},
+            id="a victim behind a Job that still waits",
+        ),
+        pytest.param(
+            [A, B, REPORT, job("payout", wait_barrier="a", arrive_barrier="b", pods=OWN_FAILURE)],
+            "",
+            "barrier/a",
+            {"payout": NO_VICTIM},
+            id="a failure of its own, and its victim",
+        ),
+        pytest.param(
+            [barrier("a", created=30), job("old", wait_barrier="a", pods=[pod_of(waiter(6))])],
+            "",
+            "barrier/a",
+            {"old": NO_VICTIM},
+            id="a victim of an earlier epoch",
+        ),
+        pytest.param(
+            [barrier("a", created=30), job("load", wait_barrier="a", deleted=25)],
+            "load",
+            "barrier/a",
+            {},
+            id="a victim that an interrupted rerun has deleted",
+        ),
+        pytest.param([A, job("load", "Complete", wait_barrier="a")], "", "barrier/a", {}, id="a complete waiter"),
+        pytest.param([barrier("a", "Open"), job("load", wait_barrier="a")], "", "", {}, id="an open barrier"),
+        pytest.param(
+            [A, B, job("load", wait_barrier="a,b")], "load", "barrier/a barrier/b", {}, id="all waits of a victim"
+        ),
+        pytest.param(
+            [A, B, job("load", "", wait_barrier="a,b")],
+            "",
+            "barrier/a barrier/b",
+            {"load": "has not ended"},
+            id="all waits of a waiter",
+        ),
+        pytest.param(
+            [gate("g", "Job", "extract"), gate("h", "Job", "other"), B, job("load", wait_gate="g", wait_barrier="b")],
+            "load",
+            "barrier/b gate/g",
+            {},
+            id="a gate on the Job, which is reset last",
+        ),
+        pytest.param(
+            [A, gate("h", "Gate", "g"), gate("g", "Barrier", "a"), job("load", wait_gate="h")],
+            "load",
+            "barrier/a gate/g gate/h",
+            {},
+            id="gates on the barrier",
+        ),
+        pytest.param(
+            [barrier("a", failures=[failure_of(job="extract"), failure_of(job="other"), failure_of(job="")])],
+            "",
+            "barrier/a",
+            {"other": "has failed too, and needs a rerun of its own"},
+            id="another participant has failed",
+        ),
+    ],
+)
+def test_a_job_starts_with_its_victims(others, starts, reopens, left):
+    plan = Namespace(EXTRACT, *others).plan("extract")
+    assert started(plan) == ["extract", *starts.split()]
+    assert ([status.ref.id for status in plan.reopen], plan.left) == (reopens.split(), left)
+
+
+@pytest.mark.parametrize("phase, expected", [("Done", ["extract"]), ("Failed", ["extract", "load"])])
+def test_a_wait_group_has_victims_until_it_is_done(phase, expected):
+    namespace = Namespace(job("extract", done_waitgroup="w"), job("load", wait_waitgroup="w"), waitgroup("w", phase))
+    assert started(namespace.plan("extract")) == expected
+
+
+@pytest.mark.parametrize(
+    "run, expected", [({"run": "mon"}, ["extract", "mon", "any"]), ({}, ["extract", "mon", "tue", "any"])]
+)
+def test_victims_are_of_the_same_run(run, expected):
+    waiters = job("mon", run="mon", wait_barrier="a"), job("tue", run="tue", wait_barrier="a")
+    namespace = Namespace(job("extract", arrive_barrier="a", **run), A, *waiters, job("any", wait_barrier="a"))
+    assert started(namespace.plan("extract")) == expected
+
+
+def test_names_mean_the_keys_of_the_run():
+    extract = job_of("extract", spec_of(run="mon", arrive_barrier="a", indexes=2), done="0")
+    load = job("load", run="mon", wait_barrier="a,b")
+    keys = barrier("a/mon", "Failed", "extract/0"), barrier("b/mon"), barrier("c/mon"), barrier("a/tue")
+    plan = Namespace(extract, load, *keys).plan("extract", objects=[keys[2]])
+    assert [start.kept_indexes for start in plan.start] == [{0}, set()]
+    assert {status.ref.id for status in plan.reopen} == {"barrier/a/mon", "barrier/b/mon", "barrier/c/mon"}
+
+
+def attempt(name, outcome, created, **more):
+    annotations = {SCHEDULED: stamp(more.pop("scheduled", 0))}
+    return job_of(name, spec_of(**more), outcome, cron_job=cron_job_of(), created=created, annotations=annotations)
+
+
+FIRST = attempt("m", "Failed", 10)
+
+
+@pytest.mark.parametrize(
+    "jobs, why",
+    [
+        ([job("m", "Complete", wait_barrier="b")], "is complete"),
+        ([job("m", "")], "has not ended"),
+        (
+            [job_of("m", spec_of(), ownerReferences=[{"kind": "JobSet", "name": "s", "controller": True}])],
+            "has failed, and belongs to jobset/s: run that again",
+        ),
+        ([FIRST, attempt("a", "Failed", 11)], "was repeated by job/a"),
+        ([FIRST, attempt("a", "", 9)], "was repeated by job/a"),
+        ([FIRST, attempt("a", "Complete", 10)], "was repeated by job/a"),
+        ([FIRST, attempt("z", "Failed", 10)], "was repeated by job/z"),
+        ([FIRST, attempt("z", "Complete", 9)], None),
+        ([FIRST, attempt("z", "Complete", 11, scheduled=60)], None),
+        ([FIRST, attempt("z", "Complete", 11, run="other")], None),
+    ],
+)
+def test_only_the_last_attempt_starts_and_only_if_it_has_failed(jobs, why):
+    plan = Namespace(*jobs, B).plan("m")
+    assert (started(plan), plan.left) == (([], {"m": why}) if why else (["m"], {}))
+    assert (plan.reopen, plan.done) == ([], [])
+
+
+def test_work_that_has_arrived_does_not_start_again_when_its_job_is_gone():
+    backfill = PipelineJob.scheduled(cron_job_of(spec_of(arrive_barrier="b/x,a")), T0)
+    plan = Namespace(barrier("a", "Open", backfill.name), barrier("b/x", "Waiting", backfill.name)).plan(backfill)
+    assert (plan.start, plan.done) == ([], [backfill.name])
+    assert plan.left == {backfill.name: "its work has arrived at barrier/a, barrier/b"}
+
+
+@pytest.mark.parametrize("all_indexes, kept", [(False, {0}), (True, set())])
+def test_all_indexes_keeps_none(all_indexes, kept):
+    (start,) = Namespace(job_of("j", spec_of(indexes=2), done="0")).plan("j", all_indexes=all_indexes).start
+    assert start.kept_indexes == kept
+
+
+@pytest.mark.parametrize(
+    "start, reason",
+    [
+        (Start(EXTRACT, set()), "has failed: BackoffLimitExceeded"),
+        (Start(EXTRACT, {0, 1}), "has failed: BackoffLimitExceeded; keeps indexes 0-1"),
+        (Start(EXTRACT, set(), "a note"), "has failed: BackoffLimitExceeded; a note"),
+        (Start(PipelineJob.scheduled(cron_job_of(), T0), set()), "for 2024-12-14T22:30:00+00:00"),
+    ],
+)
+def test_a_start_has_a_reason(start, reason):
+    assert start.reason == reason
+
+
+@pytest.mark.parametrize(
+    "phase, on_failure, expected", [("Waiting", "Fail", 1), ("Waiting", "Wait", 0), ("Failed", "Fail", 0)]
+)
+def test_a_barrier_that_the_failure_may_still_fail_is_at_risk(phase, on_failure, expected):
+    assert len(Namespace(EXTRACT, barrier("a", phase, on_failure=on_failure)).plan("extract").at_risk) == expected
+
+
+def nightly(night, outcome, policy="Forbid", name="n"):
+    cron_job = cron_job_of(name=name, concurrencyPolicy=policy)
+    return job_of(f"{name}-{MINUTE + night}", spec_of(), outcome, cron_job=cron_job)
+
+
+@pytest.mark.parametrize(
+    "jobs, force",
+    [
+        ([nightly(0, "Failed"), nightly(1, "Complete")], False),
+        ([nightly(0, "Failed"), nightly(1, "", name="other")], False),
+        ([nightly(0, "Failed", "Allow"), nightly(1, "", "Allow")], False),
+        ([nightly(0, "Failed"), nightly(1, "")], True),
+    ],
+)
+def test_a_job_starts_unless_its_cron_job_forbids_it(jobs, force):
+    assert started(Namespace(*jobs).plan(jobs[0], force=force)) == [jobs[0].name]
+
+
+def test_a_job_does_not_start_next_to_another_of_a_cron_job_that_forbids_it():
+    with pytest.raises(Denied) as refusal:
+        Namespace(EXTRACT, nightly(0, "Failed"), nightly(1, "")).plan("extract", f"n-{MINUTE}")
+    assert refusal.value.message == (
+        f"job/n-{MINUTE} cannot start: cronjob/n has concurrencyPolicy: Forbid, and job/n-{MINUTE + 1} has not ended"
+    )
+    assert refusal.value.hint == "repeat the command when it has ended, or add --force to run both at once"
+
+
+def test_of_two_failed_jobs_of_such_a_cron_job_the_earlier_starts():
+    later, earlier, other = nightly(1, "Failed"), nightly(0, "Failed"), nightly(0, "Failed", name="other")
+    plan = Namespace(later, earlier, other).plan(later, earlier, other)
+    assert (started(plan), plan.postponed) == ([earlier.name, other.name], [later.name])
+    why = f"needs a rerun once job/{earlier.name} has ended: cronjob/n has concurrencyPolicy: Forbid"
+    assert plan.left == {later.name: why}

@@ -1,0 +1,93 @@
+"""`koncli rerun` with Kubernetes' garbage collector, admission and RBAC."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.cluster import kubectl
+from tests.e2e.test_bad_night import barrier, ends, job, soon
+
+RULES = [
+    {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["get", "list", "create", "delete"]},
+    {"apiGroups": ["batch"], "resources": ["cronjobs"], "verbs": ["list"]},
+    {"apiGroups": [""], "resources": ["pods"], "verbs": ["list"]},
+]
+"""All that a rerun needs, next to the way to Redis."""
+
+
+def rerun(namespace, *arguments):
+    command = [Path(sys.executable).with_name("koncli"), "-n", namespace.name, "rerun", *arguments]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def metadata(namespace, what):
+    return namespace.get(what)["metadata"]
+
+
+def config_map(name, owner=None, **data):
+    references = [{key: owner[key] for key in ("apiVersion", "kind")} | owner["metadata"]] if owner else []
+    owners = [{key: reference[key] for key in ("apiVersion", "kind", "name", "uid")} for reference in references]
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": name, "ownerReferences": owners},
+        "data": data,
+    }
+
+
+def with_few_rights(namespace, folder):
+    """Return the path of a kubeconfig whose user has only `RULES`, and may connect to Redis."""
+    rbac, user = {"apiVersion": "rbac.authorization.k8s.io/v1"}, f"user-of-{namespace.name}"
+    secret = {"apiGroups": [""], "resources": ["secrets"], "resourceNames": ["konductor-connection"], "verbs": ["get"]}
+    namespace.apply({**rbac, "kind": "Role", "metadata": {"name": "rerun"}, "rules": [*RULES, secret]})
+    namespace("create", "rolebinding", "rerun", "--role=rerun", f"--user={user}")
+    kubectl(
+        "-n", "konductor-system", "create", "rolebinding", user, "--role=konductor-redis-portforward", f"--user={user}"
+    )
+    config = json.loads(kubectl("config", "view", "--raw", "--flatten", "--minify", "-o", "json"))
+    config["users"][0]["user"]["as"] = user
+    (folder / "kubeconfig").write_text(json.dumps(config))
+    return str(folder / "kubeconfig")
+
+
+@pytest.mark.parametrize("is_admin", [True, False])
+def test_what_a_job_owns_survives_its_rerun(namespace, tmp_path, is_admin):
+    train = job("train", '[ "$FIXED" = yes ]', {"arrive-barrier": "b"})
+    train["spec"]["template"]["spec"]["containers"][0]["envFrom"] = [{"configMapRef": {"name": "mode"}}]
+    namespace.apply(barrier("b", expected=1), config_map("mode", FIXED="no"), train)
+    ends(namespace, "Failed", "train")
+    (failed_pod,) = namespace("get", "pods", "-o", "name").split()
+    namespace.apply(config_map("mode", namespace.get("job/train"), FIXED="yes"))
+    namespace.apply(config_map("of-pod", namespace.get(failed_pod)))
+
+    caller = () if is_admin else ("--kubeconfig", with_few_rights(namespace, tmp_path))
+    done = rerun(namespace, "job/train", *caller)
+    assert done.returncode == 0, done.stderr
+    ends(namespace, "Complete", "train")
+    namespace.until_status("barrier/b", {"phase": "Open"})
+    owners = [
+        [own["uid"] for own in metadata(namespace, f"configmap/{name}").get("ownerReferences", ())]
+        for name in ("mode", "of-pod")
+    ]
+    if is_admin:
+        assert owners == [[metadata(namespace, "job/train")["uid"]]] * 2
+        soon(lambda: not namespace.there(failed_pod), "the failed pod is gone")
+    else:
+        assert owners == [[], [metadata(namespace, failed_pod)["uid"]]]
+
+
+def test_a_job_whose_pods_would_be_refused_is_not_deleted(namespace):
+    namespace("create", "serviceaccount", "worker")
+    broken = job("broken", "false", {"arrive-barrier": "b"})
+    broken["spec"]["template"]["spec"]["serviceAccountName"] = "worker"
+    namespace.apply(barrier("b", expected=1), broken)
+    ends(namespace, "Failed", "broken")
+    uid = metadata(namespace, "job/broken")["uid"]
+    namespace("delete", "serviceaccount", "worker")
+    soon(lambda: rerun(namespace, "job/broken", "--dry-run").returncode == 4, "the API server misses the account")
+    done = rerun(namespace, "job/broken")
+    assert (done.returncode, metadata(namespace, "job/broken")["uid"]) == (4, uid)
+    assert 'serviceaccount "worker" not found' in done.stderr
