@@ -1,5 +1,6 @@
 -- Notes the participants that a barrier or a wait group waits for, in place of those noted before. A `failure` is
 -- '<at_ms> <owed> <sentence>\n<json>', empty for one that is at work, or '-' to remove it. `unlisted` more are at work.
+-- A leading zero in `owed` marks a failure that may be repaired, and fails no latch.
 -- KEY: object
 -- ARGV: epoch unlisted (id name failure)*
 -- REPLY: code next_change_ms lost
@@ -59,7 +60,9 @@ local function replace(object, counted, list)
   end
   call('UNLINK', object.coming)
   for rank, each in ipairs(list) do
-    if not participants.has(object, counted, each.id) then
+    local owed = given[each.id] and tonumber(each.lost or '') or 0
+    local is_paid = owed > 0 and notes.count(object, 'pool', each.id) >= owed
+    if not is_paid and not participants.has(object, counted, each.id) then
       if given[each.id] then
         note_failure(object, each, rank)
       end
@@ -81,7 +84,7 @@ local function judge(object, kind, living)
       living = living + 1
     elseif failure.lost > 0 then
       lost = lost + failure.lost
-      cause = cause or failure.at > number(object, 'reopened') and failure.sentence
+      cause = cause or failure.is_final and failure.at > number(object, 'reopened') and failure.sentence
     end
   end
   local phase = object.state.phase

@@ -61,6 +61,7 @@
 --@include latch_delete
 --@include latch_leave
 --@include latch_expect
+--@include latch_repeat
 --@include latch_fail
 --@include latch_reopen
 

@@ -10,10 +10,12 @@
 --@import notes: notes
 --@import waitgroup: begin_round, change_counter, counter, repeated
 
--- True if a member is done, and so cannot be added. A new attempt at its work can, in a later round.
+-- True if a member is done, or is being done again, and so cannot be added.
+-- A new attempt at its work can, in a later round.
 local function is_done(object, who)
   return call('ZSCORE', object.finished, who.uid)
-    or object.state.phase ~= 'Done' and notes.get(object, 'counted', who.id)
+    or object.state.phase ~= 'Done'
+      and (notes.get(object, 'counted', who.id) or notes.get(object, 'withdrawn', who.id))
 end
 
 local function add(object, who, count)

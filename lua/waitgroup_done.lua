@@ -60,6 +60,9 @@ local function finish_members(object, who, count)
   if not done then
     return BELOW
   elseif done == 0 then
+    if who.id ~= '' and who.attempt ~= '' then
+      call('ZADD', object.finished, 'NX', 0, who.uid)
+    end
     return repeated(object)
   end
   local name = coming.name(object, who.id, who.name)

@@ -19,11 +19,12 @@ operation('waitgroup_read', FREES, function()
   if not object.epoch then
     return {ABSENT, -1}
   end
+  local uncounted = call('ZCOUNT', object.finished, 0, 0)
   local head = {
     READ, -1, text(NOW), counter(object), waiting(object), call('ZCARD', object.members),
-    call('ZCARD', object.finished),
+    call('ZCARD', object.finished) - uncounted,
   }
   local reply = snapshot(object, head, object.members, limit, waiters_limit, object.finished)
-  append_named(reply, object, object.finished, limit)
+  append_named(reply, object, object.finished, limit, uncounted)
   return reply
 end)

@@ -148,9 +148,10 @@ def arrive_and_wait(
         raise
 
 
-def withdraw(keys: ObjectKeys, participant: Participant, pod: str) -> Flow[None]:
-    """Take back the arrival of a gang's worker, if the pod with this uid has made it."""
-    yield Call(WITHDRAW, keys.meta, (*participant, pod))
+def withdraw(keys: ObjectKeys, participant: Participant, pod: str = "") -> Flow[bool]:
+    """Take back an arrival; return whether there was one. An open barrier keeps it, unless a gang's `pod` made it."""
+    answer = yield Call(WITHDRAW, keys.meta, (*participant, pod))
+    return bool(answer.reply[0] == Code.LEFT)
 
 
 def wait(

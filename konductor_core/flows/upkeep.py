@@ -17,7 +17,7 @@ from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from konductor_core.flows.barriers import Arrived
     from konductor_core.flows.waitgroups import Counted
@@ -30,6 +30,8 @@ __all__ = [
     "Epoch",
     "Expected",
     "Latch",
+    "Repeat",
+    "Trace",
     "abandon",
     "are_marked",
     "arrive_once",
@@ -49,8 +51,10 @@ __all__ = [
     "now_ms",
     "reclaim",
     "report",
+    "trace_of",
     "users",
     "waiter_uid",
+    "withdraw_repeated",
     "write",
 ]
 
@@ -58,6 +62,7 @@ CLEAN: Final = FUNCTIONS["dirty_clean"]
 RECLAIM: Final = FUNCTIONS["permit_reclaim"]
 CANCEL: Final = FUNCTIONS["permit_cancel"]
 EXPECT: Final = FUNCTIONS["latch_expect"]
+REPEAT: Final = FUNCTIONS["latch_repeat"]
 EXPECTED: Final = 1_000
 """The number of participants that are noted at one object."""
 CLEANED_AT_ONCE: Final = 1_000
@@ -223,14 +228,57 @@ def has_arrived(keys: ObjectKeys, arrival: str) -> Flow[bool]:
     return (yield Command(("ZSCORE", counted, arrival))) is not None
 
 
+class Trace(NamedTuple):
+    """What an object has noted of an attempt.
+
+    It `has_counted` as one participant, or as a number of `pods` of a non-indexed Job. Its work `is_withdrawn` if an
+    earlier arrival no longer counts.
+    """
+
+    has_counted: bool
+    pods: int
+    is_withdrawn: bool
+
+
+@reads
+def trace_of(keys: ObjectKeys, work: str, attempt: str) -> Flow[Trace]:
+    """Return the notes of `lua/lib/participants.lua` on an attempt at some work."""
+    fields = f" tried {attempt}", f" attempt {attempt}", f" withdrawn {work}"
+    tried, pods, withdrawn = yield Command(("HMGET", keys.called, *fields))
+    return Trace(tried is not None, int(pods.split()[1]) if pods else 0, withdrawn is not None)
+
+
+class Repeat(NamedTuple):
+    """An attempt at some work that has not succeeded, with the time of its creation as Kubernetes has it."""
+
+    work: str
+    attempt: str
+    created_ms: int
+
+
+def withdraw_repeated(keys: ObjectKeys, repeats: Sequence[Repeat]) -> Flow[None]:
+    """Take back the arrivals that earlier attempts at this work have made, unless the object has opened."""
+    for at in range(0, len(repeats), EXPECTED):
+        yield Call(REPEAT, keys.meta, tuple(part for repeat in repeats[at : at + EXPECTED] for part in repeat))
+
+
 class Expected(NamedTuple):
-    """A participant that is at work, or has a `failure` and `owes` arrivals. Unless it `is_listed`, it is removed."""
+    """A participant that is at work, or has a `failure` and `owes` arrivals. Unless it `is_listed`, it is removed.
+
+    Only a failure that `is_final` triggers `onFailure: Fail`.
+    """
 
     id: str
     name: str = ""
     failure: Failure | None = None
     owes: int = 0
+    is_final: bool = True
     is_listed: bool = True
+
+    @property
+    def is_at_work(self) -> bool:
+        """True if it is listed, and has not failed."""
+        return self.is_listed and self.failure is None
 
 
 def report(keys: ObjectKeys, expected: Iterable[Expected], unlisted: int = 0, epoch: str = "") -> Flow[int | None]:
@@ -239,12 +287,13 @@ def report(keys: ObjectKeys, expected: Iterable[Expected], unlisted: int = 0, ep
     Return the arrivals without which the object cannot open, or None if it does not exist or has another `epoch`.
     """
     rows = sorted(expected, key=lambda each: (each.failure is None, not each.is_listed))
-    args: list[str | int] = [epoch, unlisted + sum(each.is_listed and not each.failure for each in rows[EXPECTED:])]
+    args: list[str | int] = [epoch, unlisted + sum(each.is_at_work for each in rows[EXPECTED:])]
     for each in rows[:EXPECTED]:
         state = "" if each.is_listed else "-"
         if failure := each.failure:
             sentence = " ".join(failure.sentence(keys.namespace).split())
-            state = f"{max(0, failure.at_ms)} {each.owes} {sentence}\n{compact(asdict(failure))}"
+            owes = each.owes if each.is_final else f"0{each.owes}"
+            state = f"{max(0, failure.at_ms)} {owes} {sentence}\n{compact(asdict(failure))}"
         args += (each.id, each.name, state)
     answer = yield Call(EXPECT, keys.meta, tuple(args))
     return int(answer.reply[2]) if answer.reply[0] == Code.UPDATED else None

@@ -31,6 +31,7 @@ __all__ = [
     "JOB_NAME",
     "JOB_UID",
     "KEEPER",
+    "LEASE_LOST",
     "MIN_REPLICAS_KEY",
     "MIRROR_LABEL",
     "POOL",
@@ -43,6 +44,7 @@ __all__ = [
     "RUN_DIRECTORY",
     "SCHEDULING_GATE",
     "SENTINEL_KEYS",
+    "STOPPED",
     "SYSTEM_NAMESPACE",
     "TLS_SINCE",
     "TRUE",
@@ -223,10 +225,20 @@ class Annotation(StrEnum):
         "arrive-on",
         "`success` (default), `completion` or `start`",
         (
-            "With `success` the pod arrives when it has succeeded, with `completion` also when it has failed. With "
-            "`start` it arrives just before its own containers start, or just before it waits for the same barrier."
+            "With `success` the pod arrives when it has succeeded. With `completion` it also arrives when it has "
+            "failed and its Job no longer retries it. With `start` it arrives just before its own containers start, or "
+            "just before it waits for the same barrier."
         ),
         "completion",
+    )
+    MAIN_CONTAINER = (
+        "main-container",
+        "names of containers, several with commas",
+        (
+            "The containers that do the pod's work; by default all. The pod arrives when they have succeeded with "
+            "nothing stopping them, even if a proxy or another helper runs on, fails, or is deleted with the pod."
+        ),
+        "base",
     )
     ARRIVAL_ID = (
         "arrival-id",
@@ -387,6 +399,12 @@ POOL: Final = f"arrival.{GROUP}/pool"
 
 DONE_INDEXES: Final = f"arrival.{GROUP}/done-indexes"
 """Annotation by `koncli rerun`: the indexes of a Job that an earlier attempt has completed, such as `0,2-4`."""
+
+STOPPED: Final = f"arrival.{GROUP}/stopped"
+"""Annotation by the controller, of a pod that it deletes because of `on-lost`. Such a pod does not arrive."""
+
+LEASE_LOST: Final = "LeaseLost"
+"""The value of that annotation, and the first word of the termination message of a keeper that has sent SIGTERM."""
 
 COORDINATED_LABEL: Final = f"{PREFIX}coordinated"
 """Label of the pods that the webhook has changed. The controller watches the pods that have it, whatever its value."""

@@ -100,6 +100,7 @@ class Coordination:
     priority: int = 0
     arrives: tuple[Arrive, ...] = ()
     arrive_on: ArriveOn = "success"
+    main_containers: tuple[str, ...] = ()
     arrival_id: str = ""
     run: str = ""
     on_lost: OnLost = "continue"
@@ -179,6 +180,7 @@ class Coordination:
                 Arrive(kind, name, key=key) for kind, each in ARRIVES.items() for name, key in values.targets(each)
             ),
             arrive_on=values.choice(Annotation.ARRIVE_ON, "success", "completion", "start"),
+            main_containers=values.words(Annotation.MAIN_CONTAINER),
             arrival_id=values.run(Annotation.ARRIVAL_ID),
             run=values.run(Annotation.RUN),
             on_lost=values.choice(Annotation.ON_LOST, "continue", "signal", "delete-pod"),

@@ -290,6 +290,11 @@ class ObjectKeys:
         return f"{self.meta}:arrivals"
 
     @property
+    def called(self) -> str:
+        """The names of arrivals and members, and the notes on their attempts."""
+        return f"{self.meta}:called"
+
+    @property
     def cycles(self) -> str:
         """The last cycle of each arrival at a cyclic barrier."""
         return f"{self.meta}:cycles"

@@ -10,20 +10,32 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from konductor_core.check.commands import PROGRAM, steps_of
 from konductor_core.errors import InvalidInput
 from konductor_core.gates.facts import is_interrupted
-from konductor_core.pods.annotations import ARRIVES, JOB_INDEX, JOB_NAME, JOB_UID, POOL, PREFIX, WORK
+from konductor_core.pods.annotations import (
+    ARRIVES,
+    JOB_INDEX,
+    JOB_NAME,
+    JOB_UID,
+    KEEPER,
+    LEASE_LOST,
+    POOL,
+    PREFIX,
+    STOPPED,
+    WORK,
+)
 from konductor_core.pods.coordination import Coordination
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.participants import COPY, VARIABLES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
     from konductor_core.check.steps import Step
 
-__all__ = ["UNKNOWN", "Attempt", "Exit", "Goal", "called", "coordination", "exit_of", "moment_ms"]
+__all__ = ["UNKNOWN", "ArrivalTarget", "Attempt", "Exit", "called", "coordination", "exit_of", "moment_ms"]
 
 UNKNOWN: Final = "*"
 """The arrival ID of a command that takes it from a variable, or has none."""
+_ENDED: Final = frozenset({"Succeeded", "Failed"})
 MESSAGE_LENGTH: Final = 600
 COMMAND_LENGTH: Final = 65_536
 """The longest command, in characters, that is searched for calls of koncli."""
@@ -34,7 +46,7 @@ def moment_ms(text: str | None) -> int:
     return round(datetime.fromisoformat(text).timestamp() * 1000) if text else 0
 
 
-class Goal(NamedTuple):
+class ArrivalTarget(NamedTuple):
     """An object at which a pod arrives, such as `barrier/x`, and the ID if its command names one.
 
     `on` is a value of the annotation `arrive-on`, `command` for a call of koncli, or `gang` for a Job's pod that waits
@@ -59,14 +71,19 @@ class Exit(NamedTuple):
 class Attempt:
     """A pod that arrives somewhere.
 
-    `work` and `is_pool` are what the webhook has found; a pod of an earlier release has no `work`. `finished` is true
-    once the pod was seen ended with nothing stopping it. `stopped` says what is stopping it, if anything.
+    `work` and `is_pool` are what the webhook has found; a pod of an earlier release has no `work`. `phase` is that of
+    its main containers, and `finished` is true once they were seen ended with nothing stopping them. `stopped` says
+    what is stopping it, if anything.
+
+    With `stops_on_loss`, Konductor stops the pod when it has `lost_lease`. Whether its keeper has done that is only
+    known when the keeper has ended; until then the pod `awaits_keeper`.
     """
 
     namespace: str
     name: str
     uid: str
-    goals: tuple[Goal, ...]
+    targets: tuple[ArrivalTarget, ...]
+    awaited: tuple[str, ...] = ()
     run: str = ""
     job: str = ""
     job_uid: str = ""
@@ -75,9 +92,12 @@ class Attempt:
     is_pool: bool = False
     given: str = ""
     restarts: bool = False
+    stops_on_loss: bool = False
     phase: str = ""
     finished: bool = False
     stopped: str = ""
+    lost_lease: bool = False
+    awaits_keeper: bool = False
     exit: Exit = field(default_factory=Exit)
     created_ms: int = 0
     ended_ms: int = 0
@@ -91,29 +111,52 @@ class Attempt:
     @property
     def ended(self) -> bool:
         """True if its containers have stopped for good."""
-        return self.phase in {"Succeeded", "Failed"}
+        return self.phase in _ENDED
 
     @property
     def is_over(self) -> bool:
         """True if it has ended or was deleted."""
-        return self.ended or self.gone
+        return (self.ended and not self.awaits_keeper) or self.gone
+
+    @property
+    def is_template(self) -> bool:
+        """True if it only stands for the pods that its Job makes."""
+        return bool(self.job_uid) and self.uid.startswith(self.job_uid) and self.name == self.job
+
+    @property
+    def has_exited_cleanly(self) -> bool:
+        """True if it has exited with 0, and Konductor has not stopped it."""
+        return self.phase == "Succeeded" and not (self.lost_lease or self.awaits_keeper)
+
+    @property
+    def has_succeeded(self) -> bool:
+        """True if it has succeeded with nothing stopping it. A program may exit with 0 on SIGTERM."""
+        return self.has_exited_cleanly and self.finished
+
+    @property
+    def is_false_success(self) -> bool:
+        """True if Konductor has stopped it, and its Job may take that for a success."""
+        return self.lost_lease and self.phase != "Failed"
 
     @property
     def why(self) -> str:
         """The cause of its failure: `container main exited with code 137 (OOMKilled)`. Empty if none is known."""
         container, code, reason, _ = self.exit
         exited = f"container {container} exited with code {code}" + ("" if reason in {"", "Error"} else f" ({reason})")
-        return ", ".join(filter(None, (self.stopped and f"the pod was stopped ({self.stopped})", container and exited)))
+        stopped = LEASE_LOST if self.lost_lease else self.stopped
+        return ", ".join(filter(None, (stopped and f"the pod was stopped ({stopped})", container and exited)))
 
-    def target(self, goal: Goal) -> ObjectRef:
-        """Return the object of one of its goals, without the run."""
-        return ObjectRef.parse(goal.object, self.namespace)
+    def object_of(self, target: ArrivalTarget) -> ObjectRef:
+        """Return the object of one of its targets, without the run."""
+        return ObjectRef.parse(target.object, self.namespace)
 
     def after(self, before: Attempt) -> Attempt:
         """Return what is known of a pod that was seen `before`: no later deletion changes how it has ended."""
+        latest = self if self.exit.code else replace(self, exit=before.exit)
         if before.finished or (before.ended and not self.ended):
-            return replace(before, gone=self.gone)
-        return self if self.exit.code else replace(self, exit=before.exit)
+            latest = replace(before, gone=self.gone)
+        awaits_keeper = self.awaits_keeper and before.awaits_keeper
+        return replace(latest, lost_lease=self.lost_lease or before.lost_lease, awaits_keeper=awaits_keeper)
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Attempt | None:
@@ -125,16 +168,17 @@ class Attempt:
             asked = coordination(tuple(each for each in annotations.items() if each[0].startswith(PREFIX)))
         except InvalidInput:
             return None
-        goals = _goals(asked, spec, metadata["namespace"], has_job=bool(job))
-        if not goals or not asked.inject:
+        targets = _targets(asked, spec, metadata["namespace"], has_job=bool(job))
+        if not targets or not asked.inject:
             return None
-        stopped, phase = _stopped(body), status.get("phase", "")
-        ended = phase in {"Succeeded", "Failed"}
+        phase = _main_phase(body, asked.main_containers)
+        ended = phase in _ENDED
         return cls(
             namespace=metadata["namespace"],
             name=metadata["name"],
             uid=metadata["uid"],
-            goals=goals,
+            targets=targets,
+            awaited=tuple(wait.id for wait in asked.waits),
             run=asked.run,
             job=job.get("name", ""),
             job_uid=job.get("uid", ""),
@@ -143,12 +187,15 @@ class Attempt:
             is_pool=POOL in annotations,
             given=asked.arrival_id,
             restarts=spec.get("restartPolicy") == "Always",
+            stops_on_loss=asked.on_lost != "continue",
             phase=phase,
             finished=ended and not is_interrupted(body),
-            stopped=stopped,
+            stopped=_stopped(body),
+            lost_lease=STOPPED in annotations or _has_signalled(status),
+            awaits_keeper=asked.on_lost == "signal" and status.get("phase") not in _ENDED,
             exit=exit_of(body),
             created_ms=moment_ms(metadata.get("creationTimestamp")),
-            ended_ms=_ended_ms(status) if ended else 0,
+            ended_ms=_ended_ms(status, asked.main_containers) if ended else 0,
         )
 
 
@@ -165,16 +212,18 @@ def _job_of(metadata: Mapping[str, Any]) -> Mapping[str, str]:
     return next((each for each in owners if each.get("kind") == "Job" and each.get("controller")), former)
 
 
-def _goals(asked: Coordination, spec: Mapping[str, Any], namespace: str, *, has_job: bool) -> tuple[Goal, ...]:
+def _targets(
+    asked: Coordination, spec: Mapping[str, Any], namespace: str, *, has_job: bool
+) -> tuple[ArrivalTarget, ...]:
     found = {}
     variables = (each.get("name") for container in spec.get("containers") or () for each in container.get("env") or ())
     has_id = VARIABLES["attempt"] in variables
     for step in called(spec, namespace):
         if step.verb == "arrive" and step.ref.kind in ARRIVES:
             arrival = step.arrival or ("" if has_id and step.ref.kind == "Barrier" else UNKNOWN)
-            found[step.ref.id] = Goal(step.ref.id, "command", arrival)
+            found[step.ref.id] = ArrivalTarget(step.ref.id, "command", arrival)
     for each in asked.arrives:
-        found[each.id] = Goal(each.id, "gang" if has_job and asked.meets_at(each) else asked.arrive_on)
+        found[each.id] = ArrivalTarget(each.id, "gang" if has_job and asked.meets_at(each) else asked.arrive_on)
     return tuple(found.values())
 
 
@@ -200,6 +249,32 @@ def _called(words: tuple[str, ...], namespace: str) -> tuple[Step, ...]:
     )
 
 
+def _main_phase(body: Mapping[str, Any], names: Sequence[str]) -> str:
+    """Return the phase that a pod would have with only these containers; its own if it lacks one of them."""
+    spec, status = body.get("spec") or {}, body.get("status") or {}
+    phase = str(status.get("phase", ""))
+    containers = [container for container in spec.get("containers") or () if container.get("name") in names]
+    if not names or len(containers) < len(set(names)) or (phase == "Failed" and status.get("reason")):
+        return phase
+    states = {each["name"]: each.get("state") or {} for each in status.get("containerStatuses") or ()}
+    codes = [(states.get(container["name"], {}).get("terminated") or {}).get("exitCode") for container in containers]
+    for container, code in zip(containers, codes, strict=True):
+        policy = container.get("restartPolicy") or spec.get("restartPolicy")
+        may_restart = container.get("restartPolicyRules") or not (
+            policy == "Never" or (policy, code) == ("OnFailure", 0)
+        )
+        if code is None or (may_restart and phase not in _ENDED):
+            return phase
+    return "Failed" if any(codes) else "Succeeded"
+
+
+def _has_signalled(status: Mapping[str, Any]) -> bool:
+    """Tell if the termination message of the pod's keeper says that it has stopped the pod's processes."""
+    keepers = (each for each in status.get("initContainerStatuses") or () if each["name"] == KEEPER)
+    ends = ((keeper.get(state) or {}).get("terminated") or {} for keeper in keepers for state in ("state", "lastState"))
+    return any(end.get("message", "").startswith(LEASE_LOST) for end in ends)
+
+
 def _stopped(body: Mapping[str, Any]) -> str:
     status = body.get("status") or {}
     if not is_interrupted(body):
@@ -221,8 +296,10 @@ def exit_of(body: Mapping[str, Any]) -> Exit:
     return Exit()
 
 
-def _ended_ms(status: Mapping[str, Any]) -> int:
-    states = [each.get("state") or {} for each in status.get("containerStatuses") or ()]
+def _ended_ms(status: Mapping[str, Any], names: Sequence[str]) -> int:
+    states = [
+        each.get("state") or {} for each in status.get("containerStatuses") or () if not names or each["name"] in names
+    ]
     ends = [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]
     changes = [moment_ms(each.get("lastTransitionTime")) for each in status.get("conditions") or ()]
     return max(ends, default=0) or max(changes, default=0)

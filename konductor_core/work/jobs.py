@@ -1,33 +1,42 @@
-"""Jobs as far as arrivals depend on them: which of their pods they count as successes, and how they have ended."""
+"""Jobs as far as arrivals depend on them: the pods that they make, those that they count, and how they have ended."""
 
 from __future__ import annotations
 
+import json
 import re
-from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from itertools import groupby
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import JOB_INDEX, PREFIX
+from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX
 from konductor_core.pods.variables import Variables
 from konductor_core.values.identity import ObjectRef
 from konductor_core.work.attempts import Attempt, moment_ms
 from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-__all__ = ["Job", "pod_of", "ranges_of", "ranges_text"]
+__all__ = ["Job", "is_within", "pod_of", "ranges_of", "ranges_text", "size_of"]
+
+Ranges = tuple[tuple[int, int], ...]
+
+MAX_TEMPLATES: Final = 1_000
+"""The most indexes that are known without their pods, where each index arrives at another place or under another ID."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Job:
     """A Job. `completions` is 0 for a work queue. `outcome` is its final condition, `Complete` or `Failed`.
 
-    `completed` has the first and last of each range of complete indexes. `counted` has the uids of pods without an
-    index that it was seen to count as successes. With `by_index`, its pods' annotations depend on their index.
-    `stand_in` is the pod that a failed Job would have made, for the case that none is known.
+    `completed` and `failed` are the indexes in its status, and `kept` those that `koncli rerun` does not repeat.
+    `counted` has the uids of pods without an index that it was seen to count as successes. It `is_controlled` if a
+    controller other than a CronJob owns it, which may repair a failure.
+
+    `templates` has the pod that it would make, for participants of which no pod is known. With `by_index`, its pods
+    differ in their arrivals, and it has one for each index.
     """
 
     namespace: str
@@ -35,16 +44,21 @@ class Job:
     uid: str
     work: str
     completions: int = 1
+    size: int = 1
     by_index: bool = False
     cron_job: str = ""
     scheduled: str = ""
+    is_controlled: bool = False
     succeeded: int = 0
-    completed: tuple[tuple[int, int], ...] = ()
+    completed: Ranges = ()
+    failed: Ranges = ()
+    kept: Ranges = ()
     counted: tuple[str, ...] = ()
     outcome: str = ""
     reason: str = ""
+    created_ms: int = 0
     ended_ms: int = 0
-    stand_in: Attempt | None = None
+    templates: tuple[Attempt, ...] = ()
     gone: bool = False
 
     @property
@@ -57,22 +71,36 @@ class Job:
         """True while it may still make pods."""
         return not self.outcome and not self.gone
 
-    def counts(self, pod: Attempt) -> bool:
-        """Tell if the Job takes the work of one of its pods for done."""
-        if pod.index.isdecimal():
-            return any(first <= int(pod.index) <= last for first, last in self.completed)
-        return pod.uid in self.counted or (self.completions == 1 and self.succeeded > 0)
+    @property
+    def is_deleted(self) -> bool:
+        """True if it was deleted before it finished. `ended_ms` is the time of that, or 0 until it is known."""
+        return self.gone and not self.outcome
 
-    def open_indexes(self) -> Iterator[int]:
-        """Yield the indexes that are not complete."""
+    def counts(self, pods: Sequence[Attempt], index: str) -> bool:
+        """Tell if the Job takes the work of an index, or of these pods, for done."""
+        if index:
+            return is_within(index, self.completed)
+        if any(pod.is_pool for pod in pods):
+            return any(pod.uid in self.counted for pod in pods)
+        return self.succeeded > 0
+
+    def has_failed(self, index: str) -> bool:
+        """Tell if an index has used up its `backoffLimitPerIndex`."""
+        return is_within(index, self.failed)
+
+    def indexes(self, *, with_completed: bool) -> Iterator[str]:
+        """Yield the indexes that the Job has to do, with or without those that are complete."""
         start = 0
-        for first, last in (*self.completed, (self.completions, 0)):
-            yield from range(start, first)
-            start = last + 1
+        for first, last in (*sorted(self.kept if with_completed else self.kept + self.completed), (self.size, 0)):
+            yield from map(str, range(start, min(first, self.size)))
+            start = max(start, last + 1)
 
     def after(self, before: Job) -> Job:
         """Return what is known of a Job that was seen `before`. Its status lists each counted pod for a moment only."""
-        latest = replace(before, gone=self.gone) if before.outcome and not self.outcome else self
+        is_older = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
+        latest = replace(before, gone=self.gone) if is_older else self
+        if not latest.outcome:
+            latest = replace(latest, ended_ms=(before.ended_ms or self.ended_ms) if self.gone else 0)
         return replace(latest, counted=tuple(dict.fromkeys((*before.counted, *self.counted))))
 
     @classmethod
@@ -82,32 +110,64 @@ class Job:
         holding = (each for each in status.get("conditions") or () if each.get("status") == "True")
         end: Mapping[str, str] = next((each for each in holding if each["type"] in {"Complete", "Failed"}), {})
         annotations = ((spec.get("template") or {}).get("metadata") or {}).get("annotations") or {}
-        job = cls(
+        controllers = {owner["kind"] for owner in metadata.get("ownerReferences") or () if owner.get("controller")}
+        known = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
+        by_index, templates = _templates(json.dumps({"metadata": known, "spec": spec}))
+        return cls(
             namespace=metadata["namespace"],
             name=metadata["name"],
             uid=metadata["uid"],
             work=work_of(metadata),
             completions=spec.get("completions") or 0,
-            by_index=any(JOB_INDEX in str(text) for name, text in annotations.items() if name.startswith(PREFIX)),
+            size=size_of(spec),
+            by_index=by_index,
             cron_job=cron_job_of(metadata),
             scheduled=(metadata.get("annotations") or {}).get(SCHEDULED, ""),
+            is_controlled=bool(controllers - {"CronJob"}),
             succeeded=status.get("succeeded") or 0,
             completed=ranges_of(status.get("completedIndexes") or ""),
+            failed=ranges_of(status.get("failedIndexes") or ""),
+            kept=ranges_of(annotations.get(DONE_INDEXES, "")),
             counted=tuple((status.get("uncountedTerminatedPods") or {}).get("succeeded") or ()),
             outcome=end.get("type", ""),
             reason=end.get("reason", ""),
+            created_ms=moment_ms(metadata.get("creationTimestamp")),
             ended_ms=moment_ms(end.get("lastTransitionTime")),
+            templates=templates,
         )
-        if job.outcome == "Failed" and not is_by_hand(metadata):
-            with suppress(InvalidInput):  # the webhook has refused its pods
-                pod = Attempt.of(pod_of(body, index=next(job.open_indexes(), 0)))
-                return replace(job, stand_in=None if pod is None or job.counts(pod) else pod)
-        return job
 
 
-def ranges_of(text: str) -> tuple[tuple[int, int], ...]:
+def size_of(spec: Mapping[str, Any]) -> int:
+    """Return the number of participants of a Job: its completions, or the pods of a work queue."""
+    return next((int(spec[name]) for name in ("completions", "parallelism") if spec.get(name) is not None), 1)
+
+
+@lru_cache(maxsize=256)
+def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
+    """Return `by_index` and `templates` of a Job in JSON. Only the webhook knows the work of a manually created Job."""
+    job = json.loads(text)
+    annotations = ((job["spec"].get("template") or {}).get("metadata") or {}).get("annotations") or {}
+    by_index = any(JOB_INDEX in str(value) for value in annotations.values())
+    if is_by_hand(job["metadata"]):
+        return by_index, ()
+    try:
+        first = Attempt.of(pod_of(job))
+        if first is None or not by_index or Attempt.of(pod_of(job, index=1)) == replace(first, index="1"):
+            return False, () if first is None else (first,)
+        pods = (Attempt.of(pod_of(job, index=index)) for index in range(min(size_of(job["spec"]), MAX_TEMPLATES)))
+        return True, tuple(replace(pod, uid=f"{pod.uid}/{pod.index}") for pod in pods if pod)
+    except InvalidInput:  # the webhook refuses its pods, or something else gives them a label that they need
+        return by_index, ()
+
+
+def ranges_of(text: str) -> Ranges:
     """Return the first and last index of each range in `0,2-4`."""
     return tuple((int(first), int(last or first)) for first, last in re.findall(r"(\d{1,10})(?:-(\d{1,10}))?", text))
+
+
+def is_within(index: str, ranges: Ranges) -> bool:
+    """Tell if one of the ranges has an index."""
+    return index.isdecimal() and any(first <= int(index[:10]) <= last for first, last in ranges)
 
 
 def ranges_text(indexes: Iterable[int]) -> str:

@@ -1,181 +1,259 @@
-"""The roster of one barrier or wait group: who has done their work, who is at it, and who has failed.
+"""The roster of one barrier or wait group: who arrives, whose arrival is withdrawn, who is at work, and who has failed.
 
-A pod has succeeded if it ended so while nothing was stopping it. Of a pod that was evicted or deleted, the exit code
-says nothing: it has succeeded only if its Job counts that.
+`outcomes` decides about each participant. Where several Jobs or pods attempt the same work, the latest one counts. The
+controller and local runs write the roster to Redis.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.flows.upkeep import EXPECTED, Expected
-from konductor_core.models.failures import Failure
-from konductor_core.values.participants import Participant, participant_of
-from konductor_core.work.attempts import UNKNOWN, Exit
+from konductor_core.flows.upkeep import EXPECTED, Expected, Repeat
+from konductor_core.values.durations import SECOND
+from konductor_core.values.participants import Participant
+from konductor_core.work.attempts import UNKNOWN
+from konductor_core.work.outcomes import Outcome, has_ended, outcome_of
+from konductor_core.work.participants import Entry, Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Container, Iterable, Mapping, Sequence
 
-    from konductor_core.work.attempts import Attempt, Goal
+    from konductor_core.work.attempts import ArrivalTarget, Attempt
     from konductor_core.work.jobs import Job
 
-__all__ = ["Entry", "Roster", "roster"]
+__all__ = ["Roster", "Times", "roster"]
 
 
-class Entry(NamedTuple):
-    """A pod at one object, and the participant that it is there."""
+class Times(NamedTuple):
+    """The present time, the start of the object's epoch, and its last opening or reset, in ms since 1970."""
 
-    pod: Attempt
-    goal: Goal
-    who: Participant
-
-    @property
-    def is_by_controller(self) -> bool:
-        """True if the pod does not arrive by itself."""
-        return self.goal.on in {"success", "completion"}
+    now_ms: int = 0
+    epoch_ms: int = 0
+    cycle_ms: int = 0
 
 
 @dataclass(slots=True)
 class Roster:
-    """The pods that have `done` their work, and the workers of a gang that have `left`.
+    """What Redis is told about one object.
 
-    `expected` are the participants that are at work or have failed, by ID. `unlisted` more are at work.
+    The pods that are `done` arrive. So do the stand-ins `by_status`, listed by their Job's uid, for which no pod is
+    known. Pods that have `left` lose the arrival that they made themselves, and `repeats` withdraw that of an earlier
+    attempt. `expected` are the participants that are at work or have failed, by ID; `unlisted` more are at work.
     """
 
     done: list[Entry] = field(default_factory=list)
+    by_status: dict[str, list[Entry]] = field(default_factory=dict)
     left: list[Entry] = field(default_factory=list)
+    repeats: dict[str, Repeat] = field(default_factory=dict)
     expected: dict[str, Expected] = field(default_factory=dict)
     unlisted: int = 0
 
 
-def roster(pods: Iterable[tuple[Attempt, Goal]], jobs: Mapping[str, Job], since_ms: int = 0) -> Roster:
-    """Return the roster of the pods at one object. `jobs` are by uid. Failures before `since_ms` are left out."""
-    teams: defaultdict[str, list[Entry]] = defaultdict(list)
-    for pod, goal in sorted(pods, key=lambda each: (each[0].created_ms, each[0].ended_ms)):
-        teams[pod.job_uid or pod.uid].append(_entry(pod, goal, jobs.get(pod.job_uid)))
-    found, failed = Roster(), dict[str, Expected]()
-    for uid, team in teams.items():
-        job = jobs.get(uid)
-        succeeded = _succeeded(team, job)
-        for each in team:
-            if each.pod.uid in succeeded or _is_completed(each, job):
-                found.done.append(each)
-            elif each.goal.on == "gang" and (each.pod.is_over or each.pod.stopped):
-                found.left.append(each)
-        if 0 < (job.ended_ms if job else team[-1].pod.ended_ms) < since_ms:
-            continue
-        if job.outcome == "Failed" if job else _has_failed_alone(team[-1].pod):
-            failed |= {each.id: each for each in _failures(team, job, succeeded)}
+def roster(
+    pods: Iterable[tuple[Attempt, ArrivalTarget]], jobs: Mapping[str, Job], times: Times, settled: Container[str] = ()
+) -> Roster:
+    """Return the roster of the pods at one object. `jobs` are by uid; `settled` ones are left out of `by_status`."""
+    entries = defaultdict(list)
+    for pod, target in sorted(pods, key=lambda pair: (pair[0].created_ms, pair[0].ended_ms)):
+        entries[pod.job_uid or pod.uid].append(Entry.of(pod, target, jobs.get(pod.job_uid)))
+    workloads = [Workload(jobs.get(uid), own) for uid, own in entries.items()]
+    workloads.sort(key=lambda each: (each.created_ms, not (each.job or each.model.pod).gone))
+    return _merged([_Count(workload, times, settled).roster for workload in workloads])
+
+
+def _merged(parts: Sequence[Roster]) -> Roster:
+    """Merge the rosters of single Jobs and pods, the oldest first. Work that a later one does again is not done."""
+    whole = Roster()
+
+    def stands(entry: Entry) -> bool:
+        repeat = whole.repeats.get(_work_of(entry))
+        return repeat is None or repeat.created_ms < entry.pod.ended_ms
+
+    done_later: set[str] = set()
+    for part in reversed(parts):
+        part.done = list(filter(stands, part.done))
+        part.by_status = {uid: list(filter(stands, stand_ins)) for uid, stand_ins in part.by_status.items()}
+        for work in part.repeats.keys() - done_later:
+            whole.repeats.setdefault(work, part.repeats[work])
+        done_later.update(map(_work_of, chain(part.done, *part.by_status.values())))
+    at_work = {work: each for part in parts for work, each in part.expected.items() if each.is_at_work}
+    for part in parts:
+        whole.done += (each for each in part.done if each.pod.phase != "Failed" or each.participant.id not in at_work)
+        whole.by_status |= part.by_status
+        whole.left += part.left
+        whole.expected |= part.expected
+        whole.unlisted += part.unlisted
+    whole.expected |= at_work  # another attempt may still do the work at which one has failed
+    return whole
+
+
+def _work_of(entry: Entry) -> str:
+    return entry.participant.pool or entry.participant.id
+
+
+class _Count:
+    """Makes the `roster` of one Job, or of one pod without a Job."""
+
+    def __init__(self, workload: Workload, times: Times, settled: Container[str]) -> None:
+        self.roster = Roster()
+        self._workload, self._job, self._times = workload, workload.job, times
+        self._pods = [entry.pod for entry in workload.pods]
+        self._on_completion = workload.model.target.on == "completion"
+        self._has_ended = self._job is not None and has_ended(self._job, self._pods, times.now_ms)
+        self._is_unsettled = self._has_ended and workload.model.pod.job_uid not in settled
+        self._began_in_cycle = workload.created_ms >= times.cycle_ms // SECOND * SECOND
+        """If it did not, pods that are gone may have arrived in an earlier cycle."""
+        if self._job is not None and workload.model.participant.pool:
+            self._count_non_indexed(self._job)
         else:
-            _add_workers(found, team, job, succeeded)
-    found.expected = failed | found.expected  # another attempt may still do the work of one that has failed
-    return found
+            self._count_participants()
+        if not self._is_in_epoch():
+            self.roster = Roster(done=self.roster.done, left=self.roster.left)
+
+    def _is_in_epoch(self) -> bool:
+        """Tell if it has not ended before the epoch began. Kubernetes has the start of that in seconds."""
+        job, epoch_ms = self._job, self._times.epoch_ms
+        if job is not None and job.is_deleted and job.created_ms < epoch_ms:
+            epoch_ms += SECOND
+        return not 0 < (job or self._workload.model.pod).ended_ms < epoch_ms
+
+    def _outcome(self, entries: list[Entry]) -> Outcome:
+        """Decide about the participant of these pods, and note those of them that arrive or have left."""
+        pods = [entry.pod for entry in entries]
+        outcome = outcome_of(pods, self._job, pods[-1].index, self._times.now_ms)
+        if outcome is Outcome.SUCCEEDED:
+            best = max(reversed(entries), key=lambda entry: (entry.pod.has_succeeded, entry.pod.phase != "Failed"))
+            self.roster.done.append(best._replace(pod=replace(best.pod, phase="Succeeded")))
+            entries = [entry for entry in entries if entry is not best]
+        self.roster.left += [entry for entry in entries if entry.leaves and (entry.pod.is_over or entry.pod.stopped)]
+        return outcome
+
+    def _count_participants(self) -> None:
+        """Count a pod without a Job, a Job of one pod, or each index."""
+        job, roster = self._job, self.roster
+        running, failed = list[Entry](), list[Entry]()
+        for entries in self._workload.by_participant().values():
+            outcome, last = self._outcome(entries), entries[-1]
+            is_over = all(entry.pod.is_over for entry in entries)
+            if outcome is Outcome.SUCCEEDED:
+                roster.expected[last.participant.id] = Expected(last.participant.id, is_listed=False)
+            elif outcome is Outcome.FAILED and self._on_completion and is_over:
+                roster.done.append(self._ended(last))
+            elif outcome is Outcome.FAILED and not self._on_completion:
+                failed += [last] if job or (last.pod.ended and not last.pod.restarts) else []
+            elif job or not is_over:
+                running.append(last)
+        succeeded = len(roster.done)
+        for entry in islice(self._workload.without_pods(with_completed=False), EXPECTED):
+            outcome = outcome_of((), job, entry.pod.index, self._times.now_ms)
+            if outcome is not Outcome.SUCCEEDED and not (self._on_completion and self._has_ended):
+                (running if outcome is Outcome.RUNNING or self._on_completion else failed).append(entry)
+        further = 0
+        if job and self._workload.model.pod.index and not job.by_index and len(running) + len(failed) >= EXPECTED:
+            further = max(0, job.size - max(job.succeeded, succeeded) - len(running) - len(failed))
+        self._list_running(running, 0 if self._has_ended else further)
+        self._list_failed(failed, further if self._has_ended and not self._on_completion else 0)
+        if job and self._has_ended:
+            self._count_without_pods(job)
+
+    def _count_without_pods(self, job: Job) -> None:
+        """Count the participants of an ended Job of which no pod is known."""
+        workload = self._workload
+        is_trusted = workload.is_status_enough or self._on_completion
+        if not workload.model.is_by_controller or (is_trusted and not self._is_unsettled):
+            return
+        arrivals = []
+        for entry in workload.without_pods(with_completed=True):
+            is_counted = job.counts((), entry.pod.index)
+            if is_trusted and (self._began_in_cycle if is_counted else self._on_completion):
+                arrivals.append(self._ended(entry))
+            elif is_counted and self._began_in_cycle and len(self.roster.expected) < EXPECTED:
+                self._list_unconfirmed(entry.participant, 1, 1)
+        if is_trusted:
+            self.roster.by_status[job.uid] = arrivals
+
+    def _count_non_indexed(self, job: Job) -> None:
+        """Count a Job whose pods cannot be told apart. It is one participant that owes several arrivals."""
+        roster, workload = self.roster, self._workload
+        model, pods = workload.model, workload.pods
+        others = [entry for entry in pods if self._outcome([entry]) is not Outcome.SUCCEEDED]
+        active = [entry for entry in others if not entry.pod.is_over]
+        false = sum(pod.is_false_success and (pod.finished or job.counts([pod], "")) for pod in self._pods)
+        succeeded = max(job.succeeded - false, len(roster.done))
+        participant = Participant(model.participant.pool, job.name, job.uid)
+        roster.expected[participant.id] = Expected(participant.id, is_listed=False)
+        if len(roster.done) < job.size and (succeeded < job.size or not self._has_ended):
+            self._note_repeat(model, participant)
+        if not self._has_ended or (active and (self._on_completion or succeeded == job.size)):
+            self._list_running(active, max(0, job.size - succeeded - len(active)), repeats=False)
+            return
+        owed = job.size - succeeded
+        if owed > 0 and not self._on_completion:
+            cause = min(others or [model], key=_causes_first).pod
+            self._list_failure(cause if others else workload.stand_in(), participant, owed, job.size)
+        due = max(job.size, succeeded) if self._on_completion else succeeded
+        if due <= len(roster.done) or not model.is_by_controller or not self._began_in_cycle:
+            return
+        if not (workload.is_status_enough or self._on_completion):
+            if owed <= 0:
+                self._list_unconfirmed(participant, due - len(roster.done), due)
+        elif self._is_unsettled:
+            pod = self._ended(model._replace(pod=workload.stand_in())).pod
+            numbered = (f"{job.uid}/{number}" for number in range(due))
+            participants = (Participant(each, job.name, f"{job.uid}/status", participant.id) for each in numbered)
+            roster.by_status[job.uid] = [Entry(pod, model.target, each) for each in participants]
+
+    def _ended(self, entry: Entry) -> Entry:
+        """Return the entry of a participant that arrives when its Job ends, whatever its pods have done."""
+        ended_ms = (self._job and self._job.ended_ms) or entry.pod.ended_ms
+        return entry._replace(pod=replace(entry.pod, phase="Failed", ended_ms=ended_ms))
+
+    def _note_repeat(self, entry: Entry, participant: Participant) -> None:
+        """Note an attempt that has not succeeded, unless another pod of the same Job has done its work."""
+        if entry.withdraws_earlier and participant.id not in self.roster.repeats:
+            self.roster.repeats[participant.id] = Repeat(participant.id, participant.uid, self._workload.created_ms)
+
+    def _list_running(self, entries: list[Entry], further: int, *, repeats: bool = True) -> None:
+        self.roster.unlisted += further + sum(entry.target.arrival == UNKNOWN for entry in entries)
+        succeeded = {entry.participant.id for entry in self.roster.done if entry.pod.phase == "Succeeded"}
+        for entry in entries:
+            participant, is_listed = entry.participant, entry.target.arrival != UNKNOWN
+            if participant.id not in succeeded:
+                self.roster.expected[participant.id] = Expected(participant.id, participant.name, is_listed=is_listed)
+                if repeats:
+                    self._note_repeat(entry, participant)
+
+    def _list_failed(self, entries: list[Entry], further: int) -> None:
+        entries = sorted(
+            (each for each in entries if each.participant.id not in self.roster.expected), key=_causes_first
+        )
+        further += len(entries[EXPECTED:])
+        for entry in entries[:EXPECTED]:
+            if entry.participant.id not in self.roster.expected:
+                self._note_repeat(entry, entry.participant)
+                self._list_failure(entry.pod, entry.participant, 1 + further, 1 + further)
+                further = 0
+
+    def _list_failure(self, pod: Attempt, participant: Participant, lost: int, owes: int) -> None:
+        """List a failure. What a complete Job has left undone is none if the object has opened without it."""
+        job = self._job
+        if job is None or job.outcome != "Complete" or self._began_in_cycle or pod.is_false_success:
+            failure = self._workload.failure(pod, participant, lost)
+            owes, is_final = (owes, not job.is_controlled) if job else (0, True)
+            self.roster.expected[participant.id] = Expected(participant.id, participant.name, failure, owes, is_final)
+
+    def _list_unconfirmed(self, participant: Participant, lost: int, owes: int) -> None:
+        """List work that the Job counts as done, and whose pods nobody has seen. It fails no object."""
+        failure = self._workload.failure(self._workload.stand_in(), participant, lost)
+        reason = f"job/{failure.job} counts it as done, but its pod is gone and no controller saw how it ended"
+        self.roster.expected[participant.id] = Expected(
+            participant.id, participant.name, replace(failure, reason=reason), owes, is_final=False
+        )
 
 
-def _entry(pod: Attempt, goal: Goal, job: Job | None) -> Entry:
-    who = participant_of(
-        (pod.name, pod.uid),
-        (pod.job, pod.job_uid),
-        work=pod.work or (job.work if job else pod.job),
-        index=pod.index,
-        is_pool=pod.is_pool if pod.work or job is None else job.completions != 1,
-        given=pod.given if goal.arrival in {"", UNKNOWN} else goal.arrival,
-    )
-    return Entry(pod, goal, who)
-
-
-def _succeeded(team: list[Entry], job: Job | None) -> set[str]:
-    """Return the uids of the pods of one Job that have succeeded."""
-    pods = [each.pod for each in team if each.pod.is_over and each.pod.phase != "Failed"]
-    found = {pod.uid for pod in pods if pod.finished or (job and job.counts(pod))}
-    if job and job.outcome == "Complete" and team[0].who.pool:  # nobody may have watched which ones it counted
-        unseen = max(0, job.succeeded - len(found.union(job.counted)))
-        found.update([pod.uid for pod in pods if pod.ended and pod.uid not in found][:unseen])
-    return found
-
-
-def _is_completed(entry: Entry, job: Job | None) -> bool:
-    """Tell if a pod arrives although it has failed. One that was stopped does not while its Job may replace it."""
-    pod = entry.pod
-    is_last = not pod.job_uid or (job is not None and job.outcome == "Failed")
-    return entry.goal.on == "completion" and pod.ended and (pod.finished or is_last)
-
-
-def _has_failed_alone(pod: Attempt) -> bool:
-    return not pod.job_uid and not pod.restarts and pod.ended and (pod.phase == "Failed" or not pod.finished)
-
-
-def _owed(team: list[Entry], job: Job | None, succeeded: set[str]) -> tuple[list[Entry], int]:
-    """Return the last pod of each participant that has not succeeded, and the number of further ones.
-
-    An index that has had no pod gets one with the Job's uid.
-    """
-    done = {each.who.id for each in team if each.pod.uid in succeeded}
-    owed = {each.who.id: each for each in team if each.who.id not in done}
-    pod, goal, _ = team[-1]
-    if job is None or not pod.index or job.by_index or pod.given or goal.arrival not in {"", UNKNOWN}:
-        return list(owed.values()), 0
-    known = {each.pod.index for each in team}
-    for index in islice((each for each in map(str, job.open_indexes()) if each not in known), EXPECTED):
-        entry = _entry(replace(pod, uid=job.uid, index=index, stopped="", exit=Exit()), goal, job)
-        owed[entry.who.id] = entry
-    return list(owed.values()), max(0, job.completions - max(job.succeeded, len(done)) - len(owed))
-
-
-def _add_workers(found: Roster, team: list[Entry], job: Job | None, succeeded: set[str]) -> None:
-    """Add the participants of a Job that has not failed. Their former failures no longer count."""
-    active = job if job and job.is_active else None
-    workers, more = [each for each in team if not each.pod.is_over], 0
-    cleared = [each for each in team if each.pod.uid in succeeded and each.goal.on == "command"]
-    if pool := team[-1].who.pool:
-        more = max(0, (active.completions or 1) - max(active.succeeded, len(succeeded)) - len(workers)) if active else 0
-        if active or workers or (job and job.outcome):
-            found.expected[pool] = Expected(pool, is_listed=False)
-    elif active:
-        workers, more = _owed(team, active, succeeded)
-    for each in cleared:
-        found.expected.setdefault(each.who.id, Expected(each.who.id, is_listed=False))
-    for _, goal, who in workers:
-        found.expected[who.id] = Expected(who.id, who.name, is_listed=goal.arrival != UNKNOWN)
-    found.unlisted += more + sum(each.goal.arrival == UNKNOWN for each in workers)
-
-
-def _failures(team: list[Entry], job: Job | None, succeeded: set[str]) -> list[Expected]:
-    """Return the participants of a failed Job that did not succeed. A pool is one of them."""
-    owed, more = _owed(team, job, succeeded)
-    owed = [each for each in owed if not (job and job.counts(each.pod))]
-    owed.sort(key=lambda each: (not each.pod.finished, not each.pod.why))  # causes before their victims
-    if job and (pool := team[-1].who.pool):
-        total = job.completions or job.succeeded + 1
-        failure = _failure((owed or team)[0].pod, Participant(pool, job.name), job, max(1, total - job.succeeded))
-        return [Expected(pool, job.name, failure, total)]
-    more += len(owed[EXPECTED:])
-    failures = [_failure(pod, who, job, 1 if at else 1 + more) for at, (pod, _, who) in enumerate(owed[:EXPECTED])]
-    return [Expected(each.id, each.name, each, each.lost) for each in failures]
-
-
-def _failure(pod: Attempt, who: Participant, job: Job | None, lost: int) -> Failure:
-    has_logs = not pod.gone and pod.uid != pod.job_uid
-    found = Failure(
-        id=who.id,
-        name=who.name,
-        reason=pod.why or "the pod has failed",
-        at_ms=pod.ended_ms,
-        pod=pod.name if has_logs or job is None else "",
-        container=pod.exit.container,
-    )
-    if job is None:
-        return found
-    reason = ", ".join(filter(None, (pod.why, f"job/{job.name} ended with {job.reason or 'a failure'}")))
-    return replace(
-        found,
-        reason=reason,
-        at_ms=job.ended_ms,
-        lost=lost,
-        job=job.name,
-        cron_job=job.cron_job,
-        scheduled=job.scheduled,
-    )
+def _causes_first(entry: Entry) -> tuple[bool, bool]:
+    """Sort pods that have failed by themselves before those that were stopped, and those before the rest."""
+    return not entry.pod.finished, not entry.pod.why

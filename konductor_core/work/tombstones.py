@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.pods.annotations import PREFIX
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.attempts import Attempt, Exit, Goal
+from konductor_core.work.attempts import ArrivalTarget, Attempt, Exit, moment_ms
 from konductor_core.work.jobs import Job
 
 if TYPE_CHECKING:
@@ -21,6 +21,14 @@ if TYPE_CHECKING:
 __all__ = ["LABEL", "Tombstone", "data_of"]
 
 LABEL: Final = f"{PREFIX}tombstone"
+
+MORE: Final = "more"
+"""The key of the data with the fields that format 3 lacks. A controller of that release refuses unknown fields."""
+_LATER_FIELDS: Final = {
+    Attempt: ("awaited", "stops_on_loss", "lost_lease", "awaits_keeper"),
+    Job: ("size", "is_controlled", "failed", "kept", "created_ms", "templates"),
+}
+MAX_TEMPLATES: Final = 100
 
 
 class Tombstone(NamedTuple):
@@ -35,7 +43,8 @@ class Tombstone(NamedTuple):
         """Return the tombstone in an answer of the API."""
         metadata, data = body["metadata"], body.get("data") or {}
         try:
-            deleted = _job(json.loads(data["job"])) if "job" in data else _attempt(json.loads(data["pod"]))
+            fields = json.loads(data.get("job") or data["pod"]) | json.loads(data.get(MORE, "{}"))
+            deleted = _job(fields, moment_ms(metadata.get("creationTimestamp"))) if "job" in data else _attempt(fields)
         except (LookupError, TypeError, ValueError):
             deleted = None
         return cls(ObjectRef("ConfigMap", metadata["namespace"], metadata["name"]), metadata["uid"], deleted)
@@ -43,17 +52,28 @@ class Tombstone(NamedTuple):
 
 def data_of(deleted: Attempt | Job) -> dict[str, str]:
     """Return the data of the ConfigMap."""
-    return {deleted.key.kind.lower(): json.dumps(asdict(deleted))}
+    if isinstance(deleted, Job):
+        templates = list(map(_fields_of, deleted.templates[:MAX_TEMPLATES]))
+        fields = asdict(replace(deleted, templates=())) | {"templates": templates, "stand_in": None}
+    else:
+        fields = _fields_of(deleted)
+    more = {name: fields.pop(name) for name in _LATER_FIELDS[type(deleted)]}
+    return {deleted.key.kind.lower(): json.dumps(fields), MORE: json.dumps(more)}
+
+
+def _fields_of(pod: Attempt) -> dict[str, Any]:
+    return {"goals" if name == "targets" else name: value for name, value in asdict(pod).items()}
 
 
 def _attempt(fields: dict[str, Any]) -> Attempt:
-    return replace(Attempt(**fields), goals=tuple(Goal(*each) for each in fields["goals"]), exit=Exit(*fields["exit"]))
+    targets = tuple(ArrivalTarget(*each) for each in fields.pop("goals"))
+    pod = Attempt(**fields, targets=targets)
+    return replace(pod, awaited=tuple(pod.awaited), exit=Exit(*pod.exit))
 
 
-def _job(fields: dict[str, Any]) -> Job:
-    return replace(
-        Job(**fields),
-        completed=tuple((first, last) for first, last in fields["completed"]),
-        counted=tuple(fields["counted"]),
-        stand_in=fields["stand_in"] and _attempt(fields["stand_in"]),
-    )
+def _job(fields: dict[str, Any], deleted_ms: int) -> Job:
+    stand_in = fields.pop("stand_in")
+    templates = tuple(map(_attempt, fields.pop("templates", [stand_in] if stand_in else [])))
+    ranges = {name: tuple(map(tuple, fields.get(name, ()))) for name in ("completed", "failed", "kept")}
+    job = Job(**{"size": fields["completions"] or 1, **fields, **ranges}, templates=templates)
+    return replace(job, counted=tuple(job.counted), ended_ms=job.ended_ms if job.outcome else deleted_ms)

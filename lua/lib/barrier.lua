@@ -6,6 +6,7 @@
 --@import latch: begin_life, change, note_name, number, tell
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
+--@import notes: notes
 --@export BARRIER, add_arrival, advance, arrived, begin_epoch, deadline, is_cyclic, open_if_complete, progress
 --@export resume_deadline, set_deadline, target
 
@@ -147,6 +148,17 @@ local BARRIER = latch_kind{
   resume = function(object, timeout)
     set_deadline(object, timeout > 0 and timeout or nil)
     open_if_complete(object)
+  end,
+  take_back = function(object, row, work)
+    call('ZREM', object.arrivals, row)
+    call('HDEL', object.called, row)
+    notes.drop(object, 'present', row)
+    if row == work then -- the uid of its attempt stays, which must not count again
+      call('ZREM', object.cycles, row)
+    end
+    if is_cyclic(object) and arrived(object) == 0 then
+      set_deadline(object)
+    end
   end,
   is_blocked = function(object, lost, living)
     return number(object, 'expected') - lost < target(object) and arrived(object) + living < target(object)

@@ -9,11 +9,14 @@ local coming = {}
 do
   local SHOWN = 100
 
-  -- Returns the failure of a participant: its time, the arrivals that are lost for good, a sentence, and JSON.
+  -- Returns the failure of a participant: its time, the arrivals that are lost, whether for good, a sentence, JSON.
   function coming.failure(object, id)
     local noted = notes.get(object, 'failure', id) or ''
     local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
-    return at and {at = tonumber(at), lost = tonumber(lost), sentence = sentence, json = json}
+    return at and {
+      at = tonumber(at), lost = tonumber(lost), is_final = string.sub(lost, 1, 1) ~= '0', sentence = sentence,
+      json = json,
+    }
   end
 
   -- Returns those whose work is not in the zset `counted`, failed ones first: each with id, name and failure.

@@ -1,6 +1,7 @@
 -- Shared by the latches that participants can fail: barriers and wait groups. Each adds itself to `failing.kinds`, with
 --   counted: the name of the zset of finished work       progress(object): count, target, and a note for waiters
 --   resume(object, timeout): after a reopening            is_blocked(object, lost, living): true if it cannot open
+--   take_back(object, row, work): removes a row from the finished work
 
 --@import journal: record
 --@import latch: answered, change, finish, tell

@@ -57,6 +57,60 @@ do
     end
   end
 
+  -- Returns the rows of `counted` that do not have the id of their work: those of pools and of earlier formats.
+  -- They are listed by work, and read once in a call.
+  local function rows_by_work(object, counted)
+    if not object.rows_by_work then
+      object.rows_by_work = {}
+      for _, row in ipairs(members_between(counted, '(' .. text(number(object, 'done')), '+inf', LONGEST_ARGS)) do
+        local id = string.match(row, '^%+?(.*)')
+        if string.match(id, UID) then
+          local pool = notes.get(object, 'counted', id) or ''
+          local work = pool ~= '' and pool or work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
+          object.rows_by_work[work] = object.rows_by_work[work] or {}
+          table.insert(object.rows_by_work[work], row)
+        end
+      end
+    end
+    return object.rows_by_work
+  end
+
+  -- Returns the rows of `counted` that stand for some work in the current cycle. Its note may name the row.
+  local function rows_of(object, counted, work)
+    local noted = notes.get(object, 'counted', work)
+    for _, row in ipairs({work, noted}) do
+      if (tonumber(call('ZSCORE', counted, row) or '') or 0) > number(object, 'done') then
+        return {row}
+      end
+    end
+    return (noted or notes.count(object, 'pool', work) > 0) and rows_by_work(object, counted)[work] or {}
+  end
+
+  -- Returns the rows of earlier attempts that `who` does again. A pool keeps as many as this attempt has done.
+  function participants.repeated(object, counted, who)
+    if notes.get(object, 'tried', who.attempt) then
+      return {}
+    elseif not object.has_adopted then
+      object.has_adopted = true
+      adopt(object, counted)
+    end
+    local rows, earlier = rows_of(object, counted, who.id), {}
+    for i = 1, #rows - notes.count(object, 'attempt', who.attempt) do
+      local at = tonumber(call('ZSCORE', counted, rows[i]) or '') or 0
+      earlier[#earlier + 1] = at > 0 and at < who.before and rows[i] or nil
+    end
+    return earlier
+  end
+
+  -- Notes that the row of an earlier attempt no longer stands for its work.
+  function participants.forget_earlier(object, row, work)
+    if notes.get(object, 'counted', (string.gsub(row, '^%+', ''))) == work then
+      notes.add(object, 'pool', work, -1)
+    end
+    notes.drop(object, 'counted', work)
+    notes.put(object, 'withdrawn', work, '')
+  end
+
   -- True if the work with this id counts in the current cycle. `counted` is the zset of what has arrived or is done.
   function participants.has(object, counted, id)
     return call('ZSCORE', counted, id) or notes.get(object, 'counted', id)
@@ -83,7 +137,9 @@ do
     if who.pool == '' then
       local at = tonumber(call('ZSCORE', counted, who.id) or '') or 0
       return not (at > number(object, 'done') or notes.get(object, 'counted', who.id)
-        or call('ZSCORE', counted, who.uid) or notes.get(object, 'counted', work_of(who.uid, who.name)) == 'adopted')
+        or call('ZSCORE', counted, who.uid) or notes.get(object, 'counted', work_of(who.uid, who.name)) == 'adopted'
+        or notes.count(object, 'attempt', who.attempt) == 0 and notes.count(object, 'pool', who.id) > 0
+          and #rows_of(object, counted, who.id) > 0) -- format 3 has a Job of one pod as a pool if it has no completions
     elseif notes.get(object, 'tried', who.uid) then
       return false
     elseif call('ZSCORE', counted, who.id) and notes.get(object, 'counted', who.id) ~= who.pool then
@@ -93,7 +149,7 @@ do
     return participants.beyond(object, who, 1) > 0
   end
 
-  -- Notes a participant, whose work `is_new` or not.
+  -- Notes a participant, whose work `is_new` or not. The note `counted` has its pool, or the attempt that counts.
   function participants.note(object, who, is_new)
     if who.attempt == '' or notes.get(object, 'tried', who.uid) then
       return
@@ -101,7 +157,10 @@ do
       participants.tally(object, who, 1, is_new and 1 or 0)
     end
     notes.put(object, 'tried', who.uid, '')
-    notes.put(object, 'counted', who.id, who.pool)
+    if who.pool ~= '' or is_new or not notes.get(object, 'counted', who.id) then
+      notes.put(object, 'counted', who.id, who.pool ~= '' and who.pool or who.uid)
+    end
+    notes.drop(object, 'withdrawn', who.id)
   end
 
   -- Undoes `note`.

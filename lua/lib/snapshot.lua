@@ -6,9 +6,9 @@
 --@import listeners: append_listeners
 --@export append_named, snapshot
 
--- Appends the rows of a zset, each with the name of its member.
-local function append_named(reply, object, zset, limit)
-  local rows = members(zset, 0, limit, 'WITHSCORES')
+-- Appends the rows of a zset from a rank on, each with the name of its member.
+local function append_named(reply, object, zset, limit, rank)
+  local rows = members(zset, rank or 0, limit, 'WITHSCORES')
   reply[#reply + 1] = #rows / 2
   for first = 1, #rows, 2 * PAGE do
     local ids = {}

@@ -1,4 +1,5 @@
 -- Counts the members of a wait group. A round ends each time the counter reaches zero.
+-- An attempt that does not count is in `finished` with the score 0, so that no release counts it later.
 
 --@import coming: coming
 --@import failing: failing
@@ -69,6 +70,14 @@ local WAITGROUP = latch_kind{
     elseif counter(object) == 0 then
       end_round(object)
     end
+  end,
+  take_back = function(object, row, work)
+    if row == work then
+      call('ZREM', object.finished, row)
+    else
+      call('ZADD', object.finished, 0, row)
+    end
+    change(object, 'anonymous', text(number(object, 'anonymous') + 1))
   end,
   is_blocked = function(object, lost, living) return lost > 0 and living < counter(object) end,
 }

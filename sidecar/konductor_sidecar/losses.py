@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import signal
 import threading
+from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from koncli.output.formats import message
+from konductor_core.pods.annotations import LEASE_LOST
 from konductor_sidecar.processes import UNKNOWN, send
 
 if TYPE_CHECKING:
@@ -14,6 +17,7 @@ if TYPE_CHECKING:
 
 __all__ = ["react"]
 
+TERMINATION_LOG: Final = Path("/dev/termination-log")
 GUARD: Final = "konductor-guard"
 GUARD_INTERVAL: Final = 0.05
 """Seconds between two searches for containers that the kubelet has started after the loss."""
@@ -24,6 +28,8 @@ def react(on_lost: str, pod_uid: str, grant: Grant, reason: str) -> None:
     message(f"{grant.object}: the lease of {grant.holder} is lost: {reason}")
     if on_lost == "signal":
         told = send(pod_uid, signal.SIGTERM) if pod_uid else []
+        if told:
+            _leave_message(f"{LEASE_LOST}: sent TERM to the pod's processes after the loss of {grant.object}")
         message(
             f"sent TERM to {len(told)} of the pod's processes"
             if told
@@ -33,6 +39,12 @@ def react(on_lost: str, pod_uid: str, grant: Grant, reason: str) -> None:
             threading.Thread(target=_guard, args=(pod_uid, {UNKNOWN, *told}), name=GUARD, daemon=True).start()
     elif on_lost == "delete-pod":
         message("the controller deletes this pod")
+
+
+def _leave_message(text: str) -> None:
+    """Write the keeper's termination message. It tells the controller that an exit code of 0 is no success."""
+    with suppress(OSError), TERMINATION_LOG.open("r+", encoding="utf-8") as file:  # only a kubelet creates it
+        file.write(text)
 
 
 def _guard(pod_uid: str, ending: set[str]) -> None:

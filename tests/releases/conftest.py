@@ -13,8 +13,8 @@ from tests.support import needs
 
 __all__ = ["_no_pod", "pytest_pyfunc_call"]
 
-FIRST, SECOND = "1be131b", "76ed8dc"
-"""The releases without a tag. The first one sends scripts; the second has keys and windows."""
+FIRST, SECOND, THIRD = "1be131b", "76ed8dc", "83b5bbe"
+"""The releases without a tag. The first sends scripts, the second has keys and windows, the third participants."""
 
 
 def _git(*arguments):

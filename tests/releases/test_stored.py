@@ -12,8 +12,10 @@ import pytest
 from konductor_core import Kind, Konductor, WouldBlock
 from konductor_core.pods.annotations import WORK
 from tests.controller.emulation import pods, workloads
+from tests.controller.emulation.jobs import Job
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
+from tests.releases.conftest import SECOND, THIRD
 from tests.support.servers import until
 
 pytestmark = pytest.mark.extended
@@ -198,3 +200,44 @@ async def test_jobs_that_the_release_has_counted_a_moment_ago_do_not_count_again
                 await eventually(lambda name=name: settled.get(pods.uid_of(stage, name)), "it has arrived")
         status = await getattr(stage.konductor, kind.key)("x").status()
         assert (status.arrived if kind is Kind.BARRIER else 9 - status.counter) == 2
+
+
+@pytest.mark.parametrize("release", [SECOND, THIRD], indirect=True)
+@pytest.mark.parametrize("kind", [Kind.BARRIER, Kind.WAITGROUP])
+async def test_repeated_jobs_count_once_after_a_rollback(past, any_server, tmp_path, monkeypatch, kind):
+    async def start(name):
+        return await Job(stage, name, **{"arrive_barrier" if kind is Kind.BARRIER else "done_waitgroup": "x"}).create()
+
+    async def has_counted_last():
+        return any(event.name == "last" for event in await getattr(stage.konductor, kind.key)("x").events())
+
+    async def counts(wanted):
+        async def is_so():
+            status = await getattr(stage.konductor, kind.key)("x").status()
+            return (status.arrived if kind is Kind.BARRIER else 9 - status.counter) == wanted
+
+        await eventually(is_so, f"{wanted} count", 60)
+
+    async with Stage(any_server.url) as stage:
+        async with stage.controller():
+            spec = {"expected": 9} if kind is Kind.BARRIER else {}
+            await stage.api.apply(kind, "x", spec, creationTimestamp="2026-01-01T00:00:00Z")
+            await eventually(lambda: "epoch" in stage.api.status(kind, "x"), "it is defined")
+            if kind is Kind.WAITGROUP:
+                await stage.konductor.waitgroup("x").add(count=9)
+            for name in ("done", "running"):
+                await (job := await start(name)).succeed(0)
+                await counts(1 + (name == "running"))
+                await job.delete()
+                job = await start(name)
+                await counts(int(name == "running"))
+                if name == "done":
+                    await job.succeed(0)
+                    await counts(1)
+        monkeypatch.setenv("PYTHONPATH", past)
+        async with process(stage, tmp_path):
+            await job.succeed(0)
+            await counts(2)
+            await (await start("last")).succeed(0)
+            await eventually(has_counted_last, "the release has looked at all pods")
+            await counts(3)

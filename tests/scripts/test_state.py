@@ -35,6 +35,7 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "latch_delete": ("r", "cli"),
     "latch_expect": ("", 0, "a", "name", "7 1 why\n{}"),
     "latch_fail": ("r", "why"),
+    "latch_repeat": ("a", "attempt", 2**50),
     "latch_reopen": ("r", 0, "by a"),
     "latch_leave": ("r",),
     "once_complete": ("r", "a", "", "done"),

@@ -165,6 +165,7 @@ def unknown_containers(wanted: Coordination, spec: Json) -> list[str]:
     found = []
     for annotation, names, known in (
         (Annotation.INIT_FIRST, wanted.init_first, init),
+        (Annotation.MAIN_CONTAINER, wanted.main_containers, own),
         (Annotation.CONNECT, wanted.connect or (), {*init, *own, "*"}),
     ):
         if missing := [name for name in names if name not in known]:

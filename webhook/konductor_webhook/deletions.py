@@ -1,4 +1,4 @@
-"""Writes the tombstone of an ended pod or Job while the API server deletes it. No deletion is ever refused."""
+"""Writes the tombstone of an ended pod, or of a Job, while the API server deletes it. No deletion is ever refused."""
 
 from __future__ import annotations
 
@@ -41,9 +41,14 @@ class Deletions:
         try:
             body = await self._cluster.object(ref) if ref.name else None
             deleted = None if body is None else Job.of(body) if ref.kind == "Job" else Attempt.of(body)
-            if deleted is not None and (deleted.outcome if isinstance(deleted, Job) else deleted.ended):
+            if deleted is not None and _is_needed(deleted):
                 name = ObjectRef("ConfigMap", self._cluster.secret.namespace, f"konductor-tombstone-{deleted.uid}")
                 with suppress(Conflict):  # it is deleted a second time
                     await self._cluster.api.create(name, {"data": data_of(deleted)}, {LABEL: "true"})
         except ApiError as error:
             log.warning("%s: %s; only controllers that run now know how it has ended", ref, error)
+
+
+def _is_needed(deleted: Attempt | Job) -> bool:
+    """Tell if an object has an outcome. A Job that is deleted in mid-work has one if its pods arrive somewhere."""
+    return bool(deleted.outcome or deleted.templates) if isinstance(deleted, Job) else deleted.ended

@@ -38,6 +38,7 @@ __all__ = [
     "NO_JOB",
     "PodJob",
     "environment",
+    "job_of",
     "plain_identity",
     "uses_redis",
     "with_missing",
@@ -49,7 +50,7 @@ __all__ = [
 class PodJob:
     """The Job of a pod, as far as the pod depends on it.
 
-    `completions` are those of a Job without indexes: None if unknown, 0 for a work queue. `scheduled` is the time for
+    `completions` are None if unknown, and 0 for a work queue of several pods. `scheduled` is the time for
     which it was scheduled, in the zone of its CronJob, or the reason why there is none. `work` is the name that its
     attempts share, if known. It `is_unread` if the API did not answer.
     """
@@ -94,18 +95,27 @@ _PLAIN: Final = tuple({**each, "name": each["name"].removeprefix("KONDUCTOR_")} 
 """The same without the prefix, for apps and for koncli of the first release."""
 
 
+def job_of(metadata: Json) -> tuple[str, str]:
+    """Return name and uid of a pod's Job; empty without one. With `manualSelector`, the pod's labels lack them."""
+    for owner in named(metadata, "ownerReferences", "metadata."):
+        if owner.get("kind") == "Job" and owner.get("controller"):
+            return str(owner["name"]), text(owner, "uid", "metadata.ownerReferences.")
+    labels = mapping(metadata, "labels", "metadata.")
+    uid = text(labels, JOB_UID, "metadata.labels.")
+    return (text(labels, JOB_NAME, "metadata.labels."), uid) if uid else ("", "")
+
+
 def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
     """Return the annotations that name a pod's work: that of its Job, else its own name unless that is generated.
 
     Without known completions, all pods of a Job share one ID. A barrier may then stay closed, but never opens early.
     """
-    labels = mapping(metadata, "labels", "metadata.")
-    if not labels.get(JOB_UID):
+    job_name, job_uid = job_of(metadata)
+    if not job_uid:
         name = text(metadata, "name", "metadata.")
         return {WORK: name} if name else {}
     is_pool = job.completions not in {None, 1} and JOB_INDEX not in mapping(metadata, "annotations", "metadata.")
-    work = job.work or text(labels, JOB_NAME, "metadata.labels.") or text(labels, JOB_UID, "metadata.labels.")
-    return {WORK: work, **({POOL: "true"} if is_pool else {})}
+    return {WORK: job.work or job_name or job_uid, **({POOL: "true"} if is_pool else {})}
 
 
 def environment(metadata: Json, wanted: Coordination) -> list[tuple[dict[str, Any], ...]]:
@@ -139,17 +149,19 @@ _FIELDS: Final = {
 def _arrival(metadata: Json) -> tuple[dict[str, Any], ...]:
     """Return the variables of the pod's participant. The kubelet fills in the values: a new pod has no uid yet."""
     annotations = mapping(metadata, "annotations", "metadata.")
-    has_job = bool(mapping(metadata, "labels", "metadata.").get(JOB_UID))
-    is_indexed = has_job and JOB_INDEX in annotations
+    labels, job = mapping(metadata, "labels", "metadata."), job_of(metadata)
+    is_indexed = bool(job[1]) and JOB_INDEX in annotations
+    is_labelled = (labels.get(JOB_NAME, ""), labels.get(JOB_UID)) == job
     who = participant_of(
         ("$(KONDUCTOR_POD_NAME)", "$(KONDUCTOR_POD_UID)"),
-        ("$(KONDUCTOR_JOB_NAME)", "$(KONDUCTOR_JOB_UID)") if has_job else ("", ""),
+        ("$(KONDUCTOR_JOB_NAME)", "$(KONDUCTOR_JOB_UID)") if is_labelled else job,
         work="$(KONDUCTOR_JOB_WORK)" if WORK in annotations else "",
         index="$(KONDUCTOR_JOB_INDEX)" if is_indexed else "",
         is_pool=POOL in annotations,
         given="$(KONDUCTOR_ARRIVAL_ID)" if Annotation.ARRIVAL_ID in annotations else "",
     )
-    found = [_from_field(name, path) for name, path in _FIELDS.items() if is_indexed and "_JOB_" in name]
+    of_job = ("_JOB_",) if is_labelled else ("_JOB_INDEX", "_JOB_WORK")
+    found = [_from_field(name, path) for name, path in _FIELDS.items() if is_indexed and any(map(name.count, of_job))]
     for field, name in VARIABLES.items():
         if value := getattr(who, field):
             path = _FIELDS.get(value[2:-1])

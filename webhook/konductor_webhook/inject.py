@@ -8,7 +8,7 @@ A pod with annotations gets
 - in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
 
 Any other pod gets the variables only. Each changed pod gets a label, by which the controller finds it. The webhook's
-configuration selects the pods. Pods of a Job are recognised by the labels and annotations of the Job controller. A
+configuration selects the pods. Pods of a Job are recognised by their owner, or else by their labels. A
 second injection changes nothing.
 """
 
@@ -25,6 +25,7 @@ from konductor_core.pods.annotations import (
     POOL,
     PREFIX,
     SCHEDULING_GATE,
+    STOPPED,
     WORK,
     Annotation,
 )
@@ -33,7 +34,7 @@ from konductor_core.pods.doubts import doubts
 from konductor_core.pods.variables import Variables
 from konductor_core.values.shapes import items, mapping, named
 from konductor_core.work.attempts import called
-from konductor_core.work.jobs import ranges_of
+from konductor_core.work.jobs import is_within, ranges_of
 from konductor_webhook.checks import check_pod, dns_warnings, summary, unknown_containers, user_of, warnings_about
 from konductor_webhook.containers import FILES, FILES_MOUNT, VOLUME, Builder, resources_for, token_mounts
 from konductor_webhook.copies import as_copy
@@ -113,7 +114,8 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         return Injection(_without_work(pod, wanted, defaults), Coordination())
     if job.is_unread and (wanted.arrives or any(each.verb == "arrive" for each in called(spec, ""))):
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
-    plain = {name: value for name, value in plain.items() if name not in {WORK, POOL}} | work_annotations(metadata, job)
+    plain = {name: value for name, value in plain.items() if name not in {WORK, POOL, STOPPED}}
+    plain |= work_annotations(metadata, job)
     variables = environment({**metadata, "annotations": plain}, wanted)
     connected = _with_variables(spec, wanted, variables, defaults)
     if not wanted.asks:
@@ -147,9 +149,7 @@ def _resources(spec: Json, wanted: Coordination, defaults: Defaults) -> tuple[tu
 
 def _is_done(annotations: Mapping[str, str]) -> bool:
     """Tell if `koncli rerun` has marked the pod's index as complete. A new Job cannot leave an index out."""
-    index = str(annotations.get(JOB_INDEX, ""))
-    ranges = ranges_of(str(annotations.get(DONE_INDEXES, "")))
-    return index.isdecimal() and any(first <= int(index[:10]) <= last for first, last in ranges)
+    return is_within(str(annotations.get(JOB_INDEX, "")), ranges_of(str(annotations.get(DONE_INDEXES, ""))))
 
 
 def _without_work(pod: Json, wanted: Coordination, defaults: Defaults) -> Json:

@@ -6,12 +6,13 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.values.shapes import mapping, named, text
+from konductor_core.values.shapes import mapping, named
+from konductor_core.work.jobs import size_of
 from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
 from konductor_webhook.cluster import ApiError
-from konductor_webhook.environment import JOB_UID, NO_JOB, PodJob
+from konductor_webhook.environment import NO_JOB, PodJob, job_of
 from konductor_webhook.objects import referred, refuse_cycle
-from konductor_webhook.repeats import repeated_work
+from konductor_webhook.repeats import repeated_work, scheduled_work
 
 if TYPE_CHECKING:
     from konductor_core.gates.cycles import CycleSearch
@@ -43,9 +44,8 @@ class Jobs:
     async def of(self, namespace: str, pod: Json) -> PodJob:
         """Return the Job of a pod, as far as the pod depends on it. Raises `InvalidInput` for malformed metadata."""
         metadata = mapping(pod, "metadata")
-        uid = text(mapping(metadata, "labels", "metadata."), JOB_UID, "metadata.labels.")
-        name = _owner(metadata, uid)
-        if name is None:
+        name, uid = job_of(metadata)
+        if not any(owner.get("uid") == uid for owner in named(metadata, "ownerReferences", "metadata.")):
             return NO_JOB
         if uid in self._known:
             return self._known[uid]
@@ -66,27 +66,25 @@ class Jobs:
             return PodJob(scheduled=f"its Job cannot be read: {error}", is_unread=True)
         if len(self._known) >= MAX_CACHED:
             self._known.clear()
-        self._known[uid] = found
+        if job["spec"].get("completions") or found.completions != 1:  # a work queue of one pod may get more later
+            self._known[uid] = found
         return found
 
     async def _describe(self, job: Json, pod: Json) -> PodJob:
-        """Return what pods need of a Job. For one that was made by hand, that depends on its CronJob."""
+        """Return what pods need of a Job. Its CronJob has the time zone and the schedule."""
         metadata = job["metadata"]
         namespace = metadata["namespace"]
-        cron_job = await self._cluster.cron_job(namespace, cron_job_of(metadata)) if is_by_hand(metadata) else None
-        scheduled, work = scheduled_time(metadata, cron_job), work_of(metadata, cron_job)
+        cron_job = await self._cluster.cron_job(namespace, name) if (name := cron_job_of(metadata)) else None
+        zoned_by = cron_job if is_by_hand(metadata) else None  # a scheduled Job keeps the zone of its creation
+        scheduled, work = scheduled_time(metadata, zoned_by), work_of(metadata, zoned_by)
+        if cron_job and not isinstance(scheduled, str) and SCHEDULED in mapping(metadata, "annotations"):
+            work = scheduled_work(cron_job, scheduled)
         if cron_job and not isinstance(scheduled, str) and SCHEDULED not in mapping(metadata, "annotations"):
             template = mapping(mapping(job["spec"], "template"), "metadata")  # a second review finds no variables
             annotations = {**mapping(pod, "annotations"), **mapping(template, "annotations")}
             others = await self._cluster.jobs(namespace)
             work = repeated_work({**pod, "annotations": annotations}, scheduled, cron_job, others)
-        return PodJob(int(job["spec"].get("completions") or 0), scheduled, work)
-
-
-def _owner(metadata: Json, uid: str) -> str | None:
-    """Return the name of the Job with this uid among the pod's owners."""
-    owners = named(metadata, "ownerReferences", "metadata.")
-    return next((str(each["name"]) for each in owners if each.get("kind") == "Job" and each.get("uid") == uid), None)
+        return PodJob(job["spec"].get("completions") or int(size_of(job["spec"]) == 1), scheduled, work)
 
 
 class Gates:

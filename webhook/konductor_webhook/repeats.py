@@ -1,9 +1,9 @@
-"""Which of a CronJob's Jobs one repeats that was made by hand and names no scheduled time. Pure."""
+"""Finds the scheduled Job whose work another Job of the same CronJob repeats. Pure."""
 
 from __future__ import annotations
 
 from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Final
 
 from cronsim import CronSim, CronSimError
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["repeated_work"]
+__all__ = ["repeated_work", "scheduled_work"]
 
 _MACROS: Final = {
     "@yearly": "0 0 1 1 *",
@@ -51,16 +51,33 @@ def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[J
         known += [in_zone(moment, cron_job)] if moment <= created else before  # it has scheduled more since
     latest = sorted((each for each in known if isinstance(each, datetime)), reverse=True)
     run = _annotations_at(pod, created)
-    found = (job_name(name, each) for each in (*latest, *before, *after) if _annotations_at(pod, each) == run)
+    found = (scheduled_work(cron_job, at) for at in (*latest, *before, *after) if _annotations_at(pod, at) == run)
     return next(found, f"{name}-by-hand")
+
+
+def scheduled_work(cron_job: Json, scheduled: datetime) -> str:
+    """Return the name of the work that a CronJob has at a time.
+
+    When the clocks go back, Kubernetes starts a Job for 02:30 twice. Both do the same work, unless the schedule has
+    every hour.
+    """
+    local = in_zone(scheduled.astimezone(UTC), cron_job)
+    hours = "".join(_schedule(cron_job).split()[1:2])
+    if isinstance(local, datetime) and hours not in {"*", "*/1", "0-23"} and not _schedule(cron_job).startswith("@"):
+        scheduled = local.replace(fold=0)
+    return job_name(cron_job["metadata"]["name"], scheduled)
+
+
+def _schedule(cron_job: Json) -> str:
+    schedule = str(cron_job["spec"].get("schedule", "")).strip().replace("?", "*")
+    return _MACROS.get(schedule, schedule)
 
 
 def _due(cron_job: Json, moment: datetime, *, reverse: bool) -> list[datetime]:
     """Return the next time of the schedule, or the last one; none for a schedule such as `@every 1h`."""
-    schedule = str(cron_job["spec"].get("schedule", "")).strip().replace("?", "*")
     with suppress(CronSimError, StopIteration):
         start = moment + timedelta(seconds=int(reverse))
-        return [next(CronSim(_MACROS.get(schedule, schedule), start, reverse=reverse))]
+        return [next(CronSim(_schedule(cron_job), start, reverse=reverse))]
     return []
 
 

@@ -1,5 +1,5 @@
-#!lua name=konductor_09d9be8469
-local LIBRARY = 'konductor_09d9be8469'
+#!lua name=konductor_2c86808ab5
+local LIBRARY = 'konductor_2c86808ab5'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3803,6 +3803,51 @@ do
       notes.put(object, 'adopted', 'until', rows[#rows])
     end
   end
+  local function rows_by_work(object, counted)
+    if not object.rows_by_work then
+      object.rows_by_work = {}
+      for _, row in ipairs(members_between(counted, '(' .. text(number(object, 'done')), '+inf', LONGEST_ARGS)) do
+        local id = string.match(row, '^%+?(.*)')
+        if string.match(id, UID) then
+          local pool = notes.get(object, 'counted', id) or ''
+          local work = pool ~= '' and pool or work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
+          object.rows_by_work[work] = object.rows_by_work[work] or {}
+          table.insert(object.rows_by_work[work], row)
+        end
+      end
+    end
+    return object.rows_by_work
+  end
+  local function rows_of(object, counted, work)
+    local noted = notes.get(object, 'counted', work)
+    for _, row in ipairs({work, noted}) do
+      if (tonumber(call('ZSCORE', counted, row) or '') or 0) > number(object, 'done') then
+        return {row}
+      end
+    end
+    return (noted or notes.count(object, 'pool', work) > 0) and rows_by_work(object, counted)[work] or {}
+  end
+  function participants.repeated(object, counted, who)
+    if notes.get(object, 'tried', who.attempt) then
+      return {}
+    elseif not object.has_adopted then
+      object.has_adopted = true
+      adopt(object, counted)
+    end
+    local rows, earlier = rows_of(object, counted, who.id), {}
+    for i = 1, #rows - notes.count(object, 'attempt', who.attempt) do
+      local at = tonumber(call('ZSCORE', counted, rows[i]) or '') or 0
+      earlier[#earlier + 1] = at > 0 and at < who.before and rows[i] or nil
+    end
+    return earlier
+  end
+  function participants.forget_earlier(object, row, work)
+    if notes.get(object, 'counted', (string.gsub(row, '^%+', ''))) == work then
+      notes.add(object, 'pool', work, -1)
+    end
+    notes.drop(object, 'counted', work)
+    notes.put(object, 'withdrawn', work, '')
+  end
   function participants.has(object, counted, id)
     return call('ZSCORE', counted, id) or notes.get(object, 'counted', id)
   end
@@ -3822,7 +3867,9 @@ do
     if who.pool == '' then
       local at = tonumber(call('ZSCORE', counted, who.id) or '') or 0
       return not (at > number(object, 'done') or notes.get(object, 'counted', who.id)
-        or call('ZSCORE', counted, who.uid) or notes.get(object, 'counted', work_of(who.uid, who.name)) == 'adopted')
+        or call('ZSCORE', counted, who.uid) or notes.get(object, 'counted', work_of(who.uid, who.name)) == 'adopted'
+        or notes.count(object, 'attempt', who.attempt) == 0 and notes.count(object, 'pool', who.id) > 0
+          and #rows_of(object, counted, who.id) > 0) -- format 3 has a Job of one pod as a pool if it has no completions
     elseif notes.get(object, 'tried', who.uid) then
       return false
     elseif call('ZSCORE', counted, who.id) and notes.get(object, 'counted', who.id) ~= who.pool then
@@ -3838,7 +3885,10 @@ do
       participants.tally(object, who, 1, is_new and 1 or 0)
     end
     notes.put(object, 'tried', who.uid, '')
-    notes.put(object, 'counted', who.id, who.pool)
+    if who.pool ~= '' or is_new or not notes.get(object, 'counted', who.id) then
+      notes.put(object, 'counted', who.id, who.pool ~= '' and who.pool or who.uid)
+    end
+    notes.drop(object, 'withdrawn', who.id)
   end
   function participants.forget(object, who, was_counted)
     if who.pool ~= '' then
@@ -3862,7 +3912,10 @@ do
   function coming.failure(object, id)
     local noted = notes.get(object, 'failure', id) or ''
     local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
-    return at and {at = tonumber(at), lost = tonumber(lost), sentence = sentence, json = json}
+    return at and {
+      at = tonumber(at), lost = tonumber(lost), is_final = string.sub(lost, 1, 1) ~= '0', sentence = sentence,
+      json = json,
+    }
   end
   function coming.list(object, counted, limit)
     local list = {}
@@ -3942,8 +3995,8 @@ do
 local coming = lib.coming.coming
 local read_fields = lib.journal.read_fields
 local append_listeners = lib.listeners.append_listeners
-local function append_named(reply, object, zset, limit)
-  local rows = members(zset, 0, limit, 'WITHSCORES')
+local function append_named(reply, object, zset, limit, rank)
+  local rows = members(zset, rank or 0, limit, 'WITHSCORES')
   reply[#reply + 1] = #rows / 2
   for first = 1, #rows, 2 * PAGE do
     local ids = {}
@@ -4070,7 +4123,9 @@ local function replace(object, counted, list)
   end
   call('UNLINK', object.coming)
   for rank, each in ipairs(list) do
-    if not participants.has(object, counted, each.id) then
+    local owed = given[each.id] and tonumber(each.lost or '') or 0
+    local is_paid = owed > 0 and notes.count(object, 'pool', each.id) >= owed
+    if not is_paid and not participants.has(object, counted, each.id) then
       if given[each.id] then
         note_failure(object, each, rank)
       end
@@ -4089,7 +4144,7 @@ local function judge(object, kind, living)
       living = living + 1
     elseif failure.lost > 0 then
       lost = lost + failure.lost
-      cause = cause or failure.at > number(object, 'reopened') and failure.sentence
+      cause = cause or failure.is_final and failure.at > number(object, 'reopened') and failure.sentence
     end
   end
   local phase = object.state.phase
@@ -4119,6 +4174,37 @@ operation('latch_expect', GROWS, function()
     call('PEXPIRE', object.coming, math.max(1, call('PTTL', object.meta)))
   end
   return {'updated', -1, lost}
+end)
+end
+do
+local failing = lib.failing.failing
+local record = lib.journal.record
+local USES = lib.keys.USES
+local finish, tell_progress = lib.latch.finish, lib.latch.tell_progress
+local participants = lib.participants.participants
+operation('latch_repeat', FREES, function()
+  local repeats = {}
+  for i = 1, math.min(#ARGV, LONGEST_ARGS), 3 do
+    repeats[#repeats + 1] = {id = ARGV[i], attempt = ARGV[i + 1] or '', before = whole(i + 2, 'created', 0) + 1000}
+  end
+  local object, kind = failing.latch(USES)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  local code, counted = 'unchanged', object[kind.counted]
+  for _, who in ipairs((object.state.phase == 'Waiting' or object.state.phase == 'Failed') and repeats or {}) do
+    for _, row in ipairs(participants.repeated(object, counted, who)) do
+      code = 'left'
+      kind.take_back(object, row, who.id)
+      participants.forget_earlier(object, row, who.id)
+      record(object, 'withdrawn', row, '', text((kind.progress(object))), 'its work is done again', who.id)
+    end
+  end
+  if code == 'left' then
+    tell_progress(object, kind.progress(object))
+  end
+  finish(object)
+  return {code, until_moment(kind.deadline(object))}
 end)
 end
 do
@@ -4168,6 +4254,7 @@ local begin_life, change, note_name, number, tell = lib.latch.begin_life, lib.la
   lib.latch.note_name, lib.latch.number, lib.latch.tell
 local latch_kind = lib.latch_lifecycle.latch_kind
 local end_waits = lib.listeners.end_waits
+local notes = lib.notes.notes
 local CYCLES_LIMIT = 10000
 local NAMED_MOST = 3
 local function target(object)
@@ -4283,6 +4370,17 @@ local BARRIER = latch_kind{
   resume = function(object, timeout)
     set_deadline(object, timeout > 0 and timeout or nil)
     open_if_complete(object)
+  end,
+  take_back = function(object, row, work)
+    call('ZREM', object.arrivals, row)
+    call('HDEL', object.called, row)
+    notes.drop(object, 'present', row)
+    if row == work then -- the uid of its attempt stays, which must not count again
+      call('ZREM', object.cycles, row)
+    end
+    if is_cyclic(object) and arrived(object) == 0 then
+      set_deadline(object)
+    end
   end,
   is_blocked = function(object, lost, living)
     return number(object, 'expected') - lost < target(object) and arrived(object) + living < target(object)
@@ -4648,6 +4746,14 @@ local WAITGROUP = latch_kind{
       end_round(object)
     end
   end,
+  take_back = function(object, row, work)
+    if row == work then
+      call('ZREM', object.finished, row)
+    else
+      call('ZADD', object.finished, 0, row)
+    end
+    change(object, 'anonymous', text(number(object, 'anonymous') + 1))
+  end,
   is_blocked = function(object, lost, living) return lost > 0 and living < counter(object) end,
 }
 failing.kinds.waitgroup = WAITGROUP
@@ -4695,7 +4801,8 @@ local begin_round, change_counter, counter, repeated = lib.waitgroup.begin_round
   lib.waitgroup.change_counter, lib.waitgroup.counter, lib.waitgroup.repeated
 local function is_done(object, who)
   return call('ZSCORE', object.finished, who.uid)
-    or object.state.phase ~= 'Done' and notes.get(object, 'counted', who.id)
+    or object.state.phase ~= 'Done'
+      and (notes.get(object, 'counted', who.id) or notes.get(object, 'withdrawn', who.id))
 end
 local function add(object, who, count)
   local member = who.id
@@ -4772,6 +4879,9 @@ local function finish_members(object, who, count)
   if not done then
     return 'below'
   elseif done == 0 then
+    if who.id ~= '' and who.attempt ~= '' then
+      call('ZADD', object.finished, 'NX', 0, who.uid)
+    end
     return repeated(object)
   end
   local name = coming.name(object, who.id, who.name)
@@ -4829,12 +4939,13 @@ operation('waitgroup_read', FREES, function()
   if not object.epoch then
     return {'absent', -1}
   end
+  local uncounted = call('ZCOUNT', object.finished, 0, 0)
   local head = {
     'read', -1, text(NOW), counter(object), waiting(object), call('ZCARD', object.members),
-    call('ZCARD', object.finished),
+    call('ZCARD', object.finished) - uncounted,
   }
   local reply = snapshot(object, head, object.members, limit, waiters_limit, object.finished)
-  append_named(reply, object, object.finished, limit)
+  append_named(reply, object, object.finished, limit, uncounted)
   return reply
 end)
 end

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from koncli.local.control.bodies import job_body, pod_body
@@ -15,7 +16,7 @@ from konductor_core.values.durations import EXIST_TIMEOUT
 from konductor_core.values.identity import Kind
 from konductor_core.work import jobs
 from konductor_core.work.attempts import Attempt
-from konductor_core.work.roster import roster
+from konductor_core.work.roster import Times, roster
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -25,8 +26,8 @@ if TYPE_CHECKING:
     from koncli.local.workloads.jobs import Job
     from konductor_core import AsyncKonductor
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.attempts import Goal
-    from konductor_core.work.roster import Entry
+    from konductor_core.work.attempts import ArrivalTarget
+    from konductor_core.work.participants import Entry
 
 
 class LocalArrivals:
@@ -40,35 +41,37 @@ class LocalArrivals:
         self._prefix = namespaces.prefix
         self._say = say
         self._is_over = is_over
-        self._pods: defaultdict[ObjectRef, dict[str, tuple[Attempt, Goal]]] = defaultdict(dict)
-        self._arrived: set[tuple[str, Goal]] = set()
+        self._pods: defaultdict[ObjectRef, dict[str, tuple[Attempt, ArrivalTarget]]] = defaultdict(dict)
+        self._arrived: set[tuple[str, ArrivalTarget]] = set()
         self._noting = asyncio.Lock()
 
     async def report(self, pods: Iterable[Pod]) -> None:
         """Report to the objects of pods that have started or ended, or whose Job has ended."""
-        targets = {}
+        objects = {}
         try:
             for attempt in filter(None, (Attempt.of(pod_body(each)) for each in pods if not self._is_over())):
-                for goal in attempt.goals:
-                    target = await self._k.driver.run(resolve(attempt.target(goal), attempt.run))
-                    self._pods[target][attempt.uid] = attempt, goal
-                    targets[target] = ObjectKeys(target.namespace, Kind(target.kind), target.name, target.key)
-            for target, keys in targets.items():
-                await self._report(target, keys)
+                for target in attempt.targets:
+                    ref = await self._k.driver.run(resolve(attempt.object_of(target), attempt.run))
+                    known = self._pods[ref].get(attempt.uid)
+                    self._pods[ref][attempt.uid] = attempt.after(known[0]) if known else attempt, target
+                    objects[ref] = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+            for ref, keys in objects.items():
+                await self._report(ref, keys)
         except KonductorError as error:
             if not self._is_over():
                 self._say(f"arrivals could not be reported: {error}")
 
     async def _report(self, target: ObjectRef, keys: ObjectKeys) -> None:
         known = {each.spec.uid: jobs.Job.of(job_body(each)) for each in self.jobs}
-        for entry in roster(self._pods[target].values(), known).done:
-            if entry.is_by_controller and (entry.pod.uid, entry.goal) not in self._arrived:
-                self._arrived.add((entry.pod.uid, entry.goal))
+        found = roster(self._pods[target].values(), known, Times())
+        for entry in chain(found.done, *found.by_status.values()):
+            if entry.is_by_controller and (entry.participant.uid, entry.target) not in self._arrived:
+                self._arrived.add((entry.participant.uid, entry.target))
                 await self._arrive(keys, entry)
         async with self._noting:  # a roster must not replace a later one
-            found = roster(self._pods[target].values(), known)
-            for entry in found.left:
-                await self._k.driver.run(barriers.withdraw(keys, entry.who, entry.pod.uid))
+            found = roster(self._pods[target].values(), known, Times())
+            for pod, own, participant in found.left if keys.kind is Kind.BARRIER else ():
+                await self._k.driver.run(barriers.withdraw(keys, participant, pod.uid if own.on == "gang" else ""))
             lost = await self._k.driver.run(upkeep.report(keys, found.expected.values(), found.unlisted))
         if lost and (latch := await self._k.driver.run(upkeep.latch(keys))):
             cause = next((each.failure.summary for each in found.expected.values() if each.failure), "a Job has failed")
@@ -79,7 +82,7 @@ class LocalArrivals:
         pod, prefix = entry.pod, self._prefix(keys.namespace)
         try:
             done = await self._k.driver.run(
-                upkeep.arrive_once(keys, entry.who, f"pod/{pod.uid}", exist_ms=EXIST_TIMEOUT)
+                upkeep.arrive_once(keys, entry.participant, f"pod/{entry.participant.uid}", exist_ms=EXIST_TIMEOUT)
             )
         except BelowZero as error:
             self._say(f"pod {prefix}{pod.name} arrives in vain: {error}")

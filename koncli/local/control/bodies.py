@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
+from konductor_core.pods.annotations import LEASE_LOST, STOPPED
 from konductor_core.values.durations import rfc3339
 from konductor_webhook.environment import JOB_NAME, JOB_UID
 
@@ -27,7 +28,12 @@ def job_body(job: Job) -> dict[str, Any]:
     end = {"type": job.phase, "status": "True", "reason": job.reason, "lastTransitionTime": _time(job.ended)}
     return {
         "metadata": {"name": job.name, "namespace": job.spec.pod.namespace, "uid": job.spec.uid},
-        "spec": {"completions": job.spec.completions, "template": {"metadata": {"annotations": job.spec.annotations}}},
+        "spec": {
+            "completions": job.spec.completions,
+            "parallelism": job.spec.parallelism,
+            "completionMode": "Indexed" if job.spec.indexed else "NonIndexed",
+            "template": {"metadata": {"annotations": job.spec.annotations}},
+        },
         "status": {
             "active": sum(pod.ended is None for pod in job.pods),
             "succeeded": job.succeeded,
@@ -49,19 +55,20 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
     labels, failed = pod.spec.labels, pod.failure()
     job = {"kind": "Job", "name": labels.get(JOB_NAME), "uid": labels[JOB_UID]} if JOB_UID in labels else {}
     containers = [
-        {"command": each.command, "args": each.args, "env": [{"name": variable.name} for variable in each.env]}
+        {"name": each.name, "command": each.command, "args": each.args, "env": [{"name": v.name} for v in each.env]}
         for each in pod.spec.containers
     ]
     exits = {failed.container.name: failed.exit.code} if failed and failed.exit else {}
+    exits |= {name: code for name, code in pod.exits().items() if name in pod.spec.coordination.main_containers}
     return {
         "metadata": {
             "name": pod.name,
             "namespace": pod.identity.namespace,
             "uid": pod.identity.uid,
-            "annotations": pod.spec.annotations,
+            "annotations": {**pod.spec.annotations, **({STOPPED: LEASE_LOST} if pod.lost_lease else {})},
             "ownerReferences": [] if is_bare else [{**job, "controller": True}],
             "creationTimestamp": _time(pod.started),
-            "deletionTimestamp": _time(pod.ended) if pod.interrupted else None,
+            "deletionTimestamp": _time(pod.ended or time.monotonic()) if pod.interrupted else None,
         },
         "spec": {"restartPolicy": pod.spec.restart_policy, "containers": containers},
         "status": {

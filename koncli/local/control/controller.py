@@ -51,8 +51,10 @@ class LocalController:
         await self.arrivals.report([pod])
         await self._schedule(pod)
         watching = asyncio.create_task(self._watch_grants(pod))
+        arriving = asyncio.create_task(self._watch_main_containers(pod))
         await pod.run()
         watching.cancel()
+        await arriving
         await self._clean_up(pod)
 
     async def _schedule(self, pod: Pod) -> None:
@@ -85,6 +87,15 @@ class LocalController:
                 return error.message
         return ""
 
+    async def _watch_main_containers(self, pod: Pod) -> None:
+        """Arrive for a pod whose main containers have succeeded while a helper runs on."""
+        runs = [pod.containers.get(name) for name in pod.spec.coordination.main_containers]
+        while runs and pod.ended is None:
+            if all(run and run.succeeded for run in runs):
+                await self.arrivals.report([pod])
+                return
+            await asyncio.sleep(_GRANT_CHECK_S)
+
     async def _watch_grants(self, pod: Pod) -> None:
         """When the pod has lost a lease, delete it or signal its containers, as `on-lost` says."""
         if pod.spec.coordination.on_lost == "continue":
@@ -94,6 +105,7 @@ class LocalController:
             folder = pod.shared(VOLUME_NAME)
             if folder is not None and (lost := await asyncio.to_thread(_lost_grant, folder)):
                 break
+        pod.lost_lease = True
         if pod.spec.coordination.on_lost == "signal" and pod.spec.restart_policy == "Never":
             self._say(f"pod {pod.label} has lost {lost}: its containers get TERM")
             pod.terminate()

@@ -67,10 +67,10 @@ def job_labels(name: str, uid: str) -> dict[str, str]:
 
 
 def completions_of(spec: Mapping[str, Any]) -> int | None:
-    """Return the completions of a Job's spec; 0 for a work queue, None if the spec is invalid."""
+    """Return the completions of a Job's spec; 0 for a work queue of several pods, None if the spec is invalid."""
     completions, parallelism = spec.get("completions"), spec.get("parallelism")
     if completions is None:
-        return 1 if parallelism is None else 0
+        return 1 if parallelism is None or parallelism == 1 else 0
     return completions if isinstance(completions, int) else None
 
 

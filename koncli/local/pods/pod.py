@@ -91,6 +91,8 @@ class Pod:
         """True if it was stopped before it ended by itself."""
         self.evicted = False
         """True if it was deleted because it lost a lease."""
+        self.lost_lease = False
+        """True if it was deleted or signalled for that reason."""
         self.started: float | None = None
         self.ended: float | None = None
         self.containers = {each.name: ContainerRun(each) for each in spec.containers}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter, defaultdict
+from contextlib import suppress
 from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
@@ -15,9 +16,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.leases import pod_of_loss
-from konductor_core.kube_client import ApiUnavailable
+from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import PermitStatus
-from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.annotations import LEASE_LOST, STOPPED, Annotation
 from konductor_core.pods.coordination import Coordination
 
 if TYPE_CHECKING:
@@ -168,6 +169,9 @@ class LostLeases:
         for lost in tuple(self._lost[pod.uid]):
             await self._notices.tell(pod.key, pod.uid, "LeaseLost", f"lost its lease of {lost.id}{outcome}")
         if deletes:
+            if pod.attempt:  # its Job may take an exit code of 0 for a success
+                with suppress(Missing, Conflict):
+                    await self._api.patch(pod.key, {"metadata": {"uid": pod.uid, "annotations": {STOPPED: LEASE_LOST}}})
             await self._api.delete(pod.key, pod.uid)
 
 

@@ -1,6 +1,7 @@
 """Jobs on the emulated API, with the statuses that the Job controller and a kubelet would write."""
 
 import itertools
+from datetime import UTC, datetime
 
 from konductor_core.pods.annotations import JOB_INDEX, POOL, WORK
 from konductor_core.work.jobs import ranges_text
@@ -8,6 +9,10 @@ from tests.controller.emulation import pods, workloads
 
 LATER = "2100-01-01T00:00:00Z"
 _NUMBERS = itertools.count()
+
+
+def _now():
+    return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")  # noqa: TID251 - as an API server does
 
 
 class Job:
@@ -19,7 +24,14 @@ class Job:
         self.running, self.done, self.pods, self.ended = {}, set(), set(), False
 
     async def create(self):
-        self.owner = await pods.job(self.stage, self.name, self.size)
+        self.owner = await pods.job(
+            self.stage,
+            self.name,
+            self.size,
+            {"creationTimestamp": _now()},
+            completionMode="Indexed" if self.indexed else "NonIndexed",
+            template={"metadata": {"annotations": self.annotations}},
+        )
         await self.fill()
         return self
 
@@ -73,7 +85,7 @@ class Job:
         indexes = ranges_text(self.done) if self.indexed else ""
         await self._job(succeeded=len(self.done), completedIndexes=indexes, uncountedTerminatedPods={"succeeded": []})
         if len(self.done) == self.size:
-            await self._end("Complete")
+            await self._end("Complete", lastTransitionTime=_now())
 
     async def _end(self, outcome, **more):
         self.ended = True

@@ -46,10 +46,12 @@ async def delete(stage: Stage, name: str, namespace: str = "etl") -> None:
     await stage.api._send("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}", None)
 
 
-async def job(stage: Stage, name: str, completions: int | None) -> dict[str, Any]:
+async def job(
+    stage: Stage, name: str, completions: int | None, metadata: dict[str, Any] | None = None, **spec: Any
+) -> dict[str, Any]:
     """Create a Job and return the owner reference of its pods."""
-    spec = {} if completions is None else {"completions": completions}
-    await stage.api.add(JOBS, name, "etl", spec=spec)
+    spec |= {} if completions is None else {"completions": completions}
+    await stage.api.add(JOBS, name, "etl", metadata=metadata or {}, spec=spec)
     found = stage.api.get_object(JOBS, "etl", name)
     assert found is not None
     return {"kind": "Job", "name": name, "uid": found["metadata"]["uid"], "controller": True}

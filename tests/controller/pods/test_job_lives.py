@@ -18,11 +18,11 @@ ACTS = ["succeed"] * 4 + ["crash", "evict", "counted", "suspend", "fail", "delet
 
 
 class Night:
-    """The Jobs of one barrier and one wait group, and the work that any of their attempts has done."""
+    """The Jobs of one barrier and one wait group, the work that is `done` and not begun again, and all done `ever`."""
 
     def __init__(self, stage, controller, dice):
         self.stage, self.controller, self.dice = stage, controller, dice
-        self.jobs, self.done, self.is_down = {}, set(), False
+        self.jobs, self.done, self.ever, self.is_down = {}, set(), set(), False
         self._run, controller.store.run = controller.store.run, self._unless_down
 
     async def _unless_down(self, flow):
@@ -39,6 +39,7 @@ class Night:
                 await self.jobs.pop(name).delete()
             if act != "delete":
                 size, indexed = SHAPES[name]
+                self.done = {work for work in self.done if work[0] != name}
                 self.jobs[name] = await Job(
                     self.stage, name, size, indexed=indexed, arrive_barrier="b", done_waitgroup="g"
                 ).create()
@@ -49,12 +50,13 @@ class Night:
             slot = self.dice.choice(sorted(job.running))
             await (job.evict(slot, counted=True) if act == "counted" else getattr(job, act)(slot))
             self.done |= {(name, each) for each in (job.done if job.indexed else range(len(job.done)))}
+            self.ever |= self.done
 
     async def counts(self):
         """Return the barrier's status and the members that are done. Neither may ever be ahead of the work."""
         barrier = await self.stage.konductor.barrier("b").status()
         finished = TOTAL - (await self.stage.konductor.waitgroup("g").status()).counter
-        assert max(barrier.arrived, finished) <= len(self.done)
+        assert max(barrier.arrived, finished) <= len(self.ever)
         return barrier, finished
 
     def is_quiet(self):
@@ -66,7 +68,8 @@ class Night:
     async def is_exact(self):
         is_quiet = self.is_quiet()
         barrier, finished = await self.counts()
-        return is_quiet and barrier.arrived == finished == len(self.done)
+        is_barrier_exact = barrier.phase == "Open" or barrier.arrived == len(self.done)
+        return is_quiet and is_barrier_exact and finished in {TOTAL, len(self.done)}
 
 
 @pytest.mark.parametrize("seed", [0, *map(extended, range(1, int(os.environ.get("KONDUCTOR_NIGHTS", "8"))))])
@@ -74,6 +77,7 @@ async def test_a_barrier_is_open_exactly_when_enough_distinct_participants_have_
     any_server, seed, monkeypatch
 ):
     monkeypatch.setattr("konductor_core.controller.pods.arrivals.counting.LIST_SPACING", 0.05)
+    monkeypatch.setattr("konductor_core.work.outcomes.REPLACEMENT_MS", 0)
     dice = random.Random(seed)
     quorum = dice.randint(3, TOTAL)
     async with Stage(any_server.url) as stage, stage.controller() as controller:
@@ -90,4 +94,5 @@ async def test_a_barrier_is_open_exactly_when_enough_distinct_participants_have_
                 await night.counts()
             night.is_down = False
             await eventually(night.is_exact, f"exactly {sorted(night.done)} count")
-            assert ((await night.counts())[0].phase == "Open") == (len(night.done) >= quorum)
+            is_open = (await night.counts())[0].phase == "Open"
+            assert len(night.ever) >= quorum if is_open else len(night.done) < quorum

@@ -71,6 +71,18 @@ async def test_a_reported_loss_deletes_the_pod_unless_it_may_go_on_or_the_signal
         await eventually(lambda: exists(stage) != is_deleted, "the pod is deleted or stays")
 
 
+async def test_a_pod_that_is_deleted_for_its_loss_is_marked_so_that_it_does_not_arrive(any_server):
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
+        await stage.konductor.semaphore("s").define(1)
+        uid = await holder(stage, "delete-pod")
+        arriving = {"metadata": {"annotations": {"konductor.io/arrive-barrier": "b"}}}
+        await stage.api._send("PATCH", "/api/v1/namespaces/etl/pods/p", arriving)
+        await eventually(lambda: uid in controller.ledger.pods.items, "it is a participant")
+        await stage.konductor.semaphore("s").force_release("p")
+        await eventually(lambda: controller.ledger.pods.items[uid].gone, "it is deleted")
+        assert controller.ledger.pods.items[uid].lost_lease
+
+
 @pytest.mark.parametrize("end", ["expiry", "force", "reset", "deletion"])
 @pytest.mark.parametrize("on_lost", ["delete-pod", "signal"])
 @pytest.mark.extended(after=1)

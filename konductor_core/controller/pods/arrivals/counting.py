@@ -17,7 +17,10 @@ from konductor_core.explain.graph import failures
 from konductor_core.flows import barriers, upkeep
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.pods.annotations import ARRIVES
-from konductor_core.work.roster import roster
+from konductor_core.values.identity import Kind
+from konductor_core.values.participants import Participant
+from konductor_core.work.outcomes import replaceable_until
+from konductor_core.work.roster import Times, roster
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
@@ -27,8 +30,10 @@ if TYPE_CHECKING:
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.attempts import Attempt, Goal
-    from konductor_core.work.roster import Entry
+    from konductor_core.work.attempts import ArrivalTarget, Attempt
+    from konductor_core.work.jobs import Job
+    from konductor_core.work.participants import Entry
+    from konductor_core.work.roster import Roster
 
 __all__ = ["Arrivals"]
 
@@ -67,6 +72,11 @@ class Arrivals:
         """The pods that had not ended when this replica became active: they count in the epoch that they find."""
         self._settled: defaultdict[str, set[str]] = defaultdict(set)
         """The objects that have the outcome of each pod, and what it was told about missing ones."""
+        self._withdrawn: defaultdict[str, set[str]] = defaultdict(set)
+        """The objects at which a stopped pod has lost its own arrival. It gets that back if its Job counts it."""
+        self._repeats: dict[ObjectRef, set[upkeep.Repeat]] = {}
+        self._by_status: defaultdict[ObjectRef, set[str]] = defaultdict(set)
+        """The attempts that each object has been told of, and the Jobs whose status it has."""
         ledger.pods.listeners.append(self._pod_changed)
 
     async def run(self) -> None:
@@ -88,7 +98,8 @@ class Arrivals:
                         log.debug("cannot delete tombstones: %s", error)
         finally:
             ledger.changed, ledger.is_reported = lambda _: None, None
-            self._settled.clear()
+            for told in (self._settled, self._withdrawn, self._repeats, self._by_status):
+                told.clear()
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Report again in a new epoch, and where failures may keep the object from opening."""
@@ -108,6 +119,9 @@ class Arrivals:
             if pod.namespace == namespace and uid in self._settled:
                 del self._settled[uid]
                 self._seen_running.discard(uid)
+        for place in {*self._repeats, *self._by_status}:
+            if place.namespace == namespace:
+                self._forget(place)
         for parent in self._ledger.places:
             if parent.namespace == namespace:
                 self._add_keys(parent)
@@ -116,8 +130,13 @@ class Arrivals:
         if after is None:
             self._seen_running.discard(uid)
             self._settled.pop(uid, None)
+            self._withdrawn.pop(uid, None)
         elif not after.is_over:
             self._seen_running.add(uid)
+
+    def _forget(self, place: ObjectRef) -> None:
+        self._repeats.pop(place, None)
+        self._by_status.pop(place, None)
 
     def _add(self, place: ObjectRef) -> None:
         self._unreported.add(place)
@@ -152,34 +171,36 @@ class Arrivals:
         self._absent_since.pop(place, None)
         if not pods:
             self._listed_at.pop(place, None)
+            self._forget(place)
             self._epochs.forget(place)
             self._queue.forget(place)
         return RETRY if place in self._blocked else None
 
-    def _pods_at(self, place: ObjectRef, *, is_keyed: bool) -> list[tuple[Attempt, Goal]]:
+    def _pods_at(self, place: ObjectRef, *, is_keyed: bool) -> list[tuple[Attempt, ArrivalTarget]]:
         """Return the pods of one key. The pods of all runs arrive at an object that is not keyed."""
         keys = self._ledger.places.get(place.parent, {})
         chosen = [keys.get(place.key, {})] if is_keyed or place.key else keys.values()
         if place.key and not is_keyed:
             self._add(place.parent)
-        goals = (item for each in chosen for item in each.items())
-        return [(self._ledger.pods.items[uid], goal) for uid, goal in goals if is_keyed or goal.object == place.id]
+        pods, targets = self._ledger.pods.items, (item for each in chosen for item in each.items())
+        return [(pods[uid], target) for uid, target in targets if is_keyed or target.object == place.id]
 
-    async def _report(self, place: ObjectRef, parent: upkeep.Epoch, pods: list[tuple[Attempt, Goal]]) -> float:
+    async def _report(self, place: ObjectRef, parent: upkeep.Epoch, pods: list[tuple[Attempt, ArrivalTarget]]) -> float:
         """Return the seconds until the rest may be reported, or 0. Raises `NotFound`, `InvalidInput`."""
         keys = keys_of(place)
         own = await self._store.run(upkeep.epoch_of(keys)) if place.key else parent
         start = await self._epochs.start(place, own, parent)
-        found = roster(pods, self._ledger.jobs, start.at_ms)
-        for each in found.done:
-            if each.goal.object not in self._settled[each.pod.uid]:
-                await self._arrive(place, each, start)
-                self._settled[each.pod.uid].add(each.goal.object)
-        for each in found.left:
-            if each.goal.object not in self._settled[each.pod.uid]:
-                await self._store.run(barriers.withdraw(keys, each.who, each.pod.uid))
-                if each.pod.is_over:  # else its container may still arrive
-                    self._settled[each.pod.uid].add(each.goal.object)
+        times = await self._times(place, start, pods)
+        found = roster(pods, self._ledger.jobs, times, self._by_status[place])
+        replaceable = [replaceable_until(job) - times.now_ms for job in self._jobs_of(pods)]
+        await self._withdraw(place, found)
+        for entry in found.done:
+            if entry.target.object not in self._settled[entry.pod.uid]:
+                await self._arrive_for_pod(place, entry, start)
+                self._settled[entry.pod.uid].add(entry.target.object)
+        for uid, stand_ins in found.by_status.items():
+            await self._arrive_by_status(place, stand_ins, start)
+            self._by_status[place].add(uid)
         now = asyncio.get_running_loop().time()
         if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING - now) > 0:
             return pause
@@ -188,44 +209,95 @@ class Arrivals:
         )
         self._listed_at[place] = now
         await self._blocked.note(place, lost or 0)
-        return 0.0
+        return LIST_SPACING if max(replaceable, default=0) > 0 else 0.0
 
-    async def _arrive(self, place: ObjectRef, entry: Entry, start: Start) -> None:
+    def _jobs_of(self, pods: list[tuple[Attempt, ArrivalTarget]]) -> list[Job]:
+        return [self._ledger.jobs[uid] for uid in {pod.job_uid for pod, _ in pods} & self._ledger.jobs.keys()]
+
+    async def _times(self, place: ObjectRef, start: Start, pods: list[tuple[Attempt, ArrivalTarget]]) -> Times:
+        """Return the times of an object. Only Jobs that have ended depend on more than its epoch."""
+        if all(job.is_active for job in self._jobs_of(pods)):
+            return Times(epoch_ms=start.at_ms)
+        latch = await self._store.run(upkeep.latch(keys_of(place)))
+        now_ms = await self._store.now_ms(place.namespace)
+        for job in self._jobs_of(pods):
+            self._ledger.date_deletion(job, now_ms)
+        return Times(now_ms, start.at_ms, max(latch.opened_ms if latch else 0, start.at_ms if start.is_reset else 0))
+
+    async def _withdraw(self, place: ObjectRef, found: Roster) -> None:
+        """Take back the arrivals that no longer stand. This comes first: an arrival may open the object."""
+        keys, repeats = keys_of(place), set(found.repeats.values())
+        await self._store.run(upkeep.withdraw_repeated(keys, sorted(repeats - self._repeats.get(place, set()))))
+        self._repeats[place] = repeats
+        for pod, target, participant in found.left if place.kind == Kind.BARRIER else ():
+            if (mark := f"left {target.object}") in self._settled[pod.uid]:
+                continue
+            if target.on == "gang":
+                await self._store.run(barriers.withdraw(keys, participant, pod.uid))
+            elif await self._store.run(barriers.withdraw(keys, participant if pod.work else Participant(pod.uid))):
+                self._withdrawn[pod.uid].add(target.object)
+            if pod.is_over:  # else its container may still arrive
+                self._settled[pod.uid].add(mark)
+
+    async def _arrive_for_pod(self, place: ObjectRef, entry: Entry, start: Start) -> None:
         """Arrive for a pod. Raises `NotFound`.
 
         An arrival that the pod has made itself is repeated where Redis has only its uid, to tell which work that was.
+        One that was withdrawn while the pod worked is restored, even if the pod did not arrive again.
         """
-        pod, _, who = entry
-        keys, is_fresh = keys_of(place), pod.uid in self._seen_running
-        is_due = entry.is_by_controller and (is_fresh or start.includes(pod))
-        if not is_due and not await self._store.run(upkeep.has_arrived(keys, who.uid)):
+        pod, target, participant = entry
+        keys = keys_of(place)
+        is_due = entry.is_by_controller and (pod.uid in self._seen_running or start.includes(pod))
+        if not entry.is_by_controller and start.includes(pod):
+            trace = await self._store.run(upkeep.trace_of(keys, participant.id, participant.uid))
+            is_due = trace.is_withdrawn or target.object in self._withdrawn.get(pod.uid, ())
+        if not is_due and not await self._store.run(upkeep.has_arrived(keys, participant.uid)):
             return
-        if not pod.work and who.uid != pod.uid and await self._store.run(upkeep.has_arrived(keys, pod.uid)):
+        if not pod.work and participant.uid != pod.uid and await self._store.run(upkeep.has_arrived(keys, pod.uid)):
             return  # an earlier release has counted it, and its Job is no longer there to say how
+        await self._arrive(place, entry, f"ended/{pod.uid}", renames=not is_due)
+
+    async def _arrive_by_status(self, place: ObjectRef, stand_ins: list[Entry], start: Start) -> None:
+        """Arrive for those participants of one Job whose pods are not known, unless these have counted."""
+        if not stand_ins or not start.includes(stand_ins[0].pod):
+            return
+        pod, _, first = stand_ins[0]
+        trace = await self._store.run(upkeep.trace_of(keys_of(place), first.id, pod.job_uid))
+        if trace.has_counted or (trace.pods >= len(stand_ins) and not pod.index):
+            return
+        for entry in stand_ins:
+            await self._arrive(place, entry, f"ended/{entry.participant.uid}", renames=False)
+
+    async def _arrive(self, place: ObjectRef, entry: Entry, request: str, *, renames: bool) -> None:
+        """Arrive, and tell the pod or its Job if that has no effect. Raises `NotFound`."""
+        pod, _, participant = entry
+        keys = keys_of(place)
+        subject = (pod.key._replace(kind="Job"), pod.job_uid) if pod.is_template else (pod.key, pod.uid)
         try:
             # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
-            request, replicas = f"ended/{pod.uid}", self._store.driver.replicas
+            replicas = self._store.driver.replicas
             arrived = await self._store.run(
-                upkeep.arrive_once(keys, who, request, renames=not is_due, replicas=replicas)
+                upkeep.arrive_once(keys, participant, request, renames=renames, replicas=replicas)
             )
         except (BelowZero, InvalidInput) as error:  # the last one for a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
-            await self._notices.tell(pod.key, pod.uid, "NotCounted", text)
+            await self._notices.tell(*subject, "NotCounted", text)
             return
         if arrived.counted:
             log.info("%s: arrived for pod %s, %s", place, pod.name, arrived.summary)
         if arrived.counted and arrived.phase == "Failed" and (latch := await self._store.run(upkeep.latch(keys))):
             remedy = f"koncli {keys.kind.key} reopen {place.target} -n {place.namespace}"
             text = f"{place.id} has failed: {latch.reason}. The arrival is kept, and takes effect after: {remedy}"
-            await self._notices.tell(pod.key, pod.uid, "NotCounted", text)
+            await self._notices.tell(*subject, "NotCounted", text)
 
-    async def _tell_absence(self, place: ObjectRef, pods: list[tuple[Attempt, Goal]]) -> None:
+    async def _tell_absence(self, place: ObjectRef, pods: list[tuple[Attempt, ArrivalTarget]]) -> None:
         """Tell the pods that have succeeded, once their object has been missing for a while."""
         now = asyncio.get_running_loop().time()
         if now < self._absent_since.setdefault(place, now) + RETRY:
             return
         text = f"{place.parent.id} does not exist yet: apply its manifest, or correct the name"
-        for pod, goal, _ in filter(attrgetter("is_by_controller"), roster(pods, self._ledger.jobs).done):
-            if self._settled[pod.uid].isdisjoint({goal.object, text}):
+        done = roster(pods, self._ledger.jobs, Times(), self._ledger.jobs).done
+        for pod, target, _ in filter(attrgetter("is_by_controller"), done):
+            if self._settled[pod.uid].isdisjoint({target.object, text}):
                 await self._notices.tell(pod.key, pod.uid, "NotCounted", text)
                 self._settled[pod.uid].add(text)

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.work.attempts import Attempt, Goal
+    from konductor_core.work.attempts import ArrivalTarget, Attempt
 
 __all__ = ["Ledger", "places_of"]
 
@@ -35,11 +35,11 @@ KEPT_UNREPORTED: Final = 600.0
 """The same on a standby, which does not know what the active replica has reported."""
 
 
-def places_of(pod: Attempt) -> Iterator[tuple[ObjectRef, Goal]]:
+def places_of(pod: Attempt) -> Iterator[tuple[ObjectRef, ArrivalTarget]]:
     """Yield the objects at which a pod arrives. Its run stands for a missing key."""
-    for goal in pod.goals:
-        target = pod.target(goal)
-        yield target._replace(key=target.key or pod.run), goal
+    for target in pod.targets:
+        ref = pod.object_of(target)
+        yield ref._replace(key=ref.key or pod.run), target
 
 
 class Ledger:
@@ -55,11 +55,11 @@ class Ledger:
         self._is_down = is_down
         self.pods: Table[str, Attempt] = Table()
         self.jobs: dict[str, Job] = {}
-        self.places: dict[ObjectRef, dict[str, dict[str, Goal]]] = {}
-        """The goal of each pod: by object, key or run, and uid."""
+        self.places: dict[ObjectRef, dict[str, dict[str, ArrivalTarget]]] = {}
+        """The target of each pod: by object, key or run, and uid."""
         self.changed: Callable[[ObjectRef], None] = lambda _: None
         self.is_reported: Callable[[ObjectRef], bool] | None = None
-        self._teams: defaultdict[str, set[str]] = defaultdict(set)
+        self._job_pods: defaultdict[str, set[str]] = defaultdict(set)
         self._gone: dict[str, float] = {}
         self._namespaces: set[str] = set()
         self._living: Table[ObjectRef, Job] = Table()
@@ -88,11 +88,17 @@ class Ledger:
 
     async def fetch_job(self, pod: Attempt) -> None:
         """Read the Job of a pod of an earlier release, unless it is known: its completions decide the arrival ID."""
-        if pod.job_uid and not pod.work and pod.job_uid not in self.jobs:
+        if pod.job_uid and not pod.work and not pod.is_template and pod.job_uid not in self.jobs:
             body = await self._api.get(ObjectRef("Job", pod.namespace, pod.job))
-            deleted = Job(namespace=pod.namespace, name=pod.job, uid=pod.job_uid, work=pod.job)
+            deleted = Job(namespace=pod.namespace, name=pod.job, uid=pod.job_uid, work=pod.job, ended_ms=pod.ended_ms)
             if pod.job_uid not in self.jobs:
                 self._put_job(Job.of(body) if body and body["metadata"]["uid"] == pod.job_uid else deleted)
+
+    def date_deletion(self, job: Job, now_ms: int) -> None:
+        """Note when a Job was deleted. While its namespace is being listed, a missing Job may still exist."""
+        if job.is_deleted and not job.ended_ms and self._job_watch.covers("Job", job.namespace):
+            elapsed = asyncio.get_running_loop().time() - self._gone[job.uid]
+            self.jobs[job.uid] = replace(job, ended_ms=now_ms - round(elapsed * 1000))
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if before and before.attempt and (after is None or after.attempt is None or after.uid != before.uid):
@@ -109,7 +115,8 @@ class Ledger:
     def _tombstone_changed(self, _key: ObjectRef, _before: Tombstone | None, after: Tombstone | None) -> None:
         deleted = None if after is None else after.deleted
         if isinstance(deleted, Job):
-            self._put_job(deleted)
+            living = self._living.items.get(deleted.key)
+            self._put_job(living if living and living.uid == deleted.uid else deleted)
         elif deleted is not None:
             self._put_pod(deleted)
 
@@ -132,29 +139,32 @@ class Ledger:
 
     def _put_pod(self, pod: Attempt) -> None:
         present, before = self._view.pod(pod.key), self.pods.items.get(pod.uid)
-        pod = replace(
-            pod, gone=pod.uid == pod.job_uid or self._note_presence(pod.uid, present.attempt if present else None)
-        )
-        pod = pod.after(before) if before else pod
+        pod = replace(pod, gone=pod.is_template or self._note_presence(pod.uid, present.attempt if present else None))
+        pod = pod.after(before) if before and not pod.is_template else pod
         if pod == before:
             return
         if before:
             self._unlist(before)
         self.pods.put(pod.uid, pod)
         if pod.job_uid:
-            self._teams[pod.job_uid].add(pod.uid)
+            self._job_pods[pod.job_uid].add(pod.uid)
             self._watch(pod.namespace)
-        for place, goal in places_of(pod):
-            self.places.setdefault(place.parent, {}).setdefault(place.key, {})[pod.uid] = goal
+        for place, target in places_of(pod):
+            self.places.setdefault(place.parent, {}).setdefault(place.key, {})[pod.uid] = target
             self.changed(place)
 
     def _put_job(self, job: Job) -> None:
         job = replace(job, gone=self._note_presence(job.uid, self._living.items.get(job.key)))
-        self.jobs[job.uid] = job.after(self.jobs.get(job.uid, job))
-        if job.stand_in:
-            self._put_pod(job.stand_in)
-        team = (self.pods.items[uid] for uid in self._teams.get(job.uid, ()))
-        for pod in {(each.goals, each.run): each for each in team}.values():
+        before = self.jobs.get(job.uid)
+        self.jobs[job.uid] = job.after(before or job)
+        if before is None or before.templates != job.templates:
+            for template in job.templates:
+                self._put_pod(template)
+        if before is None or before.gone != job.gone:
+            for template in job.templates:
+                self._note_presence(template.uid, None if job.gone else template)
+        pods = (self.pods.items[uid] for uid in self._job_pods.get(job.uid, ()))
+        for pod in {(each.targets, each.run): each for each in pods}.values():
             for place, _ in places_of(pod):
                 self.changed(place)
 
@@ -184,10 +194,10 @@ class Ledger:
             if pod:
                 self._unlist(pod)
                 self.pods.put(uid, None)
-                self._teams.get(pod.job_uid, set()).discard(uid)
-                if not self._teams.get(pod.job_uid):
-                    self._teams.pop(pod.job_uid, None)
-            if uid not in self._teams:
+                self._job_pods.get(pod.job_uid, set()).discard(uid)
+                if not self._job_pods.get(pod.job_uid):
+                    self._job_pods.pop(pod.job_uid, None)
+            if uid not in self._job_pods:
                 self.jobs.pop(uid, None)
                 del self._gone[uid]
         if deleted := {each for each in self._namespaces if each not in self._view.namespaces.items}:
@@ -197,6 +207,6 @@ class Ledger:
     def _is_needed(self, pod: Attempt) -> bool:
         """Tell if Redis lacks news of a deleted pod, or if its Job may still count it or fail because of it."""
         job = self.jobs.get(pod.job_uid)
-        if job is not None and job.is_active and not (pod.finished and pod.phase == "Succeeded"):
+        if job is not None and ((job.is_active and not pod.has_succeeded) or (pod.lost_lease and not job.gone)):
             return True
         return self.is_reported is not None and not all(self.is_reported(place) for place, _ in places_of(pod))

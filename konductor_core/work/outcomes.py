@@ -1,0 +1,62 @@
+"""Decides whether a participant is running, has succeeded, or has finally ended without success.
+
+A participant is a Job, an index of a Job, or a pod without a Job. For a Job, its own status is the truth; its pods only
+make the answer quicker. docs/failed-runs.md has the same rules as a table. `roster` applies them to all participants of
+a barrier or a wait group.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.values.durations import SECOND
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from konductor_core.work.attempts import Attempt
+    from konductor_core.work.jobs import Job
+
+__all__ = ["REPLACEMENT_MS", "Outcome", "has_ended", "outcome_of", "replaceable_until"]
+
+REPLACEMENT_MS: Final = 10 * SECOND
+"""The time in which a new Job may take the place of a deleted one, or of a failed one that has a controller."""
+
+
+class Outcome(Enum):
+    """The state of a participant. `FAILED` stands for every final end without success."""
+
+    RUNNING = "running"
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+
+
+def outcome_of(pods: Sequence[Attempt], job: Job | None, index: str, now_ms: int) -> Outcome:
+    """Return the outcome of the participant that has had these pods. `job` is None if it has none, or is not known."""
+    if any(pod.has_succeeded for pod in pods):
+        return Outcome.SUCCEEDED
+    active = [pod for pod in pods if not pod.is_over]
+    if job is None:
+        is_retried = any(pod.job_uid or (pod.restarts and not pod.ended) for pod in pods)
+        return Outcome.RUNNING if active or is_retried else Outcome.FAILED
+    if job.counts(pods, index):
+        if active:  # only its last status tells whether Konductor has stopped it
+            return Outcome.RUNNING
+        is_trusted = not any(pod.stops_on_loss for pod in pods) or any(pod.has_exited_cleanly for pod in pods)
+        return Outcome.SUCCEEDED if is_trusted else Outcome.FAILED
+    return Outcome.FAILED if job.has_failed(index) or has_ended(job, pods, now_ms) else Outcome.RUNNING
+
+
+def has_ended(job: Job, pods: Sequence[Attempt], now_ms: int) -> bool:
+    """Tell if a Job can do no more work. The orphans of a deleted Job still can."""
+    if job.is_active or now_ms < replaceable_until(job):
+        return False
+    return bool(job.outcome) or all(pod.is_over or pod.stopped for pod in pods)
+
+
+def replaceable_until(job: Job) -> float:
+    """Return until when a Job that has ended may still be replaced, as by `kubectl replace --force` or a JobSet."""
+    if job.is_deleted or (job.outcome == "Failed" and job.is_controlled):
+        return job.ended_ms + REPLACEMENT_MS if job.ended_ms else float("inf")
+    return 0

@@ -1,0 +1,36 @@
+-- Takes back the arrivals of work that a new attempt does again. `created` is in whole seconds, as Kubernetes has it.
+-- KEY: object
+-- ARGV: (work attempt created)*
+-- REPLY: code next_change_ms
+-- GUARANTEE: what has opened stays open; the attempt's own arrival stays, as does any made since its creation.
+
+--@import failing: failing
+--@import journal: record
+--@import keys: USES
+--@import latch: finish, tell_progress
+--@import participants: participants
+
+operation('latch_repeat', FREES, function()
+  local repeats = {}
+  for i = 1, math.min(#ARGV, LONGEST_ARGS), 3 do
+    repeats[#repeats + 1] = {id = ARGV[i], attempt = ARGV[i + 1] or '', before = whole(i + 2, 'created', 0) + 1000}
+  end
+  local object, kind = failing.latch(USES)
+  if not object.epoch then
+    return {ABSENT, -1}
+  end
+  local code, counted = UNCHANGED, object[kind.counted]
+  for _, who in ipairs((object.state.phase == 'Waiting' or object.state.phase == 'Failed') and repeats or {}) do
+    for _, row in ipairs(participants.repeated(object, counted, who)) do
+      code = LEFT
+      kind.take_back(object, row, who.id)
+      participants.forget_earlier(object, row, who.id)
+      record(object, 'withdrawn', row, '', text((kind.progress(object))), 'its work is done again', who.id)
+    end
+  end
+  if code == LEFT then
+    tell_progress(object, kind.progress(object))
+  end
+  finish(object)
+  return {code, until_moment(kind.deadline(object))}
+end)
