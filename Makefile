@@ -7,7 +7,7 @@ SHELL := /bin/sh
 unexport PYTHONDONTWRITEBYTECODE
 # How often `make faults` runs the fault suite, each time with another seed.
 RUNS ?= 1
-.PHONY: help demo test test-all test-extended test-images test-cluster coverage test-fast test-oldest faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures lint tools verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -68,6 +68,9 @@ test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-
 
 coverage: $(VENV)/.all ## measure the branches that `make test` and `make test-all` cover, in all of their processes
 	$(BIN)/python -m tools.branches $(PYTEST) $(PYTEST_ARGS)
+
+mutants: $(VENV)/.mutants ## plant bugs in the modules of [tool.mutmut] in pyproject.toml; MUTANTS='koncli.rerun.cron.*' for a part
+	$(BIN)/python -m tools.mutants $(if $(MUTANTS),'$(MUTANTS)')
 
 faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
 	@for run in $$(seq $(RUNS)); do \
@@ -173,6 +176,11 @@ $(VENV)/.test: pyproject.toml $(VENV)/.made
 	@$(EDITABLE) '.[controller,webhook,local,ui,test]'
 	@$(BIN)/python -m pytest --tier quick --collect-only tests/controller tests/webhook >/dev/null & \
 	  $(BIN)/python -m pytest --tier quick --collect-only --ignore tests/controller --ignore tests/webhook >/dev/null; wait
+	@touch $@
+
+$(VENV)/.mutants: $(VENV)/.all
+	@echo "installing koncli[mutants] into $(VENV)"
+	@$(INSTALL) --editable '.[mutants]'
 	@touch $@
 
 # Not every platform has wheels of the extras. The demo then takes a server from the PATH, and its page has no graph.

@@ -96,6 +96,7 @@ def test_a_failed_job_is_done_only_by_a_later_attempt(job, arrivals, expected):
         ({"arrive_barrier": "a"}, ["j/0"], {0}),
         ({"arrive_barrier": "a,b"}, ["j/0"], set()),
         ({"arrive_barrier": "a", "arrival_id": f"shard-{INDEX}"}, ["shard-2"], {2}),
+        ({"arrive_barrier": "a", "arrival_id": f"shard-{INDEX}"}, ["shard-0"], {0}),
         ({"arrive_barrier": "a", "arrive_on": "start", "wait_barrier": "a"}, ["j/0", "j/2"], set()),
         ({"arrive_barrier": "a", "wait_barrier": "b"}, ["j/0", "j/2"], {0, 2}),
         ({}, [], {0, 2}),

@@ -54,6 +54,21 @@ def test_only_a_condition_that_holds_ends_a_job(status, expected):
     assert has_ended({"status": {"conditions": [{"type": "Failed", "status": status}]}}) is expected
 
 
+def test_the_waits_of_all_indexes_count():
+    job = job_of("j", spec_of(indexes=2, wait_barrier=BY_INDEX))
+    assert job.annotated_waits == {ref("barrier/a/0"), ref("barrier/a/1")}
+
+
+def test_a_job_without_indexes_cannot_name_one():
+    with pytest.raises(InvalidInput, match="completionMode: Indexed"):
+        job_of("j", spec_of(arrive_barrier=BY_INDEX))
+
+
+def test_a_time_without_an_offset_is_in_the_zone_of_the_cron_job():
+    cron_job = cron_job_of(timeZone="Asia/Tokyo")
+    assert job_of("j", spec_of(), cron_job=cron_job, annotations={SCHEDULED: "2024-12-15T07:30"}).work == f"n-{MINUTE}"
+
+
 def test_times_that_are_unknown_are_zero():
     job, backfill = job_of("j", spec_of()), PipelineJob.scheduled(cron_job_of(), T0)
     assert (job.created_ms, job.ended_ms, backfill.created_ms, backfill.ended_ms) == (ms(10), ms(20), 0, 0)

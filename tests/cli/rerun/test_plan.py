@@ -199,9 +199,11 @@ def test_only_the_last_attempt_starts_and_only_if_it_has_failed(jobs, why):
 
 def test_work_that_has_arrived_does_not_start_again_when_its_job_is_gone():
     backfill = PipelineJob.scheduled(cron_job_of(spec_of(arrive_barrier="b/x,a")), T0)
-    plan = Namespace(barrier("a", "Open", backfill.name), barrier("b/x", "Waiting", backfill.name)).plan(backfill)
+    plan = Namespace(barrier("a", "Open", backfill.name), barrier("b/x", "Waiting", backfill.name)).plan(
+        backfill, job("other", "Complete")
+    )
     assert (plan.start, plan.done) == ([], [backfill.name])
-    assert plan.left == {backfill.name: "its work has arrived at barrier/a, barrier/b"}
+    assert plan.left[backfill.name] == "its work has arrived at barrier/a, barrier/b"
 
 
 @pytest.mark.parametrize("all_indexes, kept", [(False, {0}), (True, set())])
@@ -255,6 +257,12 @@ def test_a_job_does_not_start_next_to_another_of_a_cron_job_that_forbids_it():
         f"job/n-{MINUTE} cannot start: cronjob/n has concurrencyPolicy: Forbid, and job/n-{MINUTE + 1} has not ended"
     )
     assert refusal.value.hint == "repeat the command when it has ended, or add --force to run both at once"
+
+
+def test_a_backfill_is_forbidden_too():
+    running = nightly(1, "")
+    with pytest.raises(Denied):
+        Namespace(running).plan(PipelineJob.scheduled(running.cron_job, T0))
 
 
 def test_of_two_failed_jobs_of_such_a_cron_job_the_earlier_starts():
