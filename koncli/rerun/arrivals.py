@@ -102,5 +102,6 @@ class JobArrivals:
             [arrival for arrival in arrivals if _is_pod_of(arrival, self._job.name)]
             for arrivals in self._arrivals.values()
         ]
-        is_complete = all(len(pool) >= self._job.completions for pool in pools)
+        size = self._job.spec.get("completions") or self._job.spec.get("parallelism") or 1
+        is_complete = all(len(pool) >= size for pool in pools)
         return [arrival for pool in pools for arrival in pool] if is_complete else []

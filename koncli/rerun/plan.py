@@ -102,9 +102,7 @@ def make_plan(
             statuses |= {status.ref: status for status in _read_all(namespace, job.waits, job.run).values()}
     if not force:
         _respect_forbid(namespace, plan)
-    for failure in (failure for status in statuses.values() for failure in failures(status)):
-        if failure.job and failure.job not in jobs:
-            plan.left.setdefault(failure.job, "has failed too, and needs a rerun of its own")
+    _note_failures(plan, statuses.values(), jobs)
     failed = [status for status in statuses.values() if _phase(status) == "Failed"]
     plan.reopen = sorted(failed, key=lambda status: isinstance(status, GateStatus))  # gates depend on the others
     eager = [status for status in statuses.values() if getattr(status.spec, "on_failure", None) == "Fail"]
@@ -163,6 +161,17 @@ def attempts(jobs: Iterable[PipelineJob], job: PipelineJob) -> list[PipelineJob]
 def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
     """Order the attempts at one work: one that still runs comes last, else the newest."""
     return job.is_active, job.created_ms, not job.is_due, job.name
+
+
+def _note_failures(plan: Plan, statuses: Iterable[Status], jobs: Mapping[str, PipelineJob]) -> None:
+    """Say which of the reported failures the plan does not repair."""
+    for status in statuses:
+        for name in (failure.job for failure in failures(status) if failure.job):
+            if name not in jobs:
+                plan.left.setdefault(name, "has failed too, and needs a rerun of its own")
+            elif jobs[name].outcome == "Complete":
+                remedy = "delete it and repeat this command, or arrive for it"
+                plan.left[name] = f"is complete without its arrival at {status.ref.id}: {remedy}"
 
 
 def _respect_forbid(namespace: Namespace, plan: Plan) -> None:

@@ -23,6 +23,7 @@ N = f"n-{MINUTE}"
 INDEX = "$(annotation:batch.kubernetes.io/job-completion-index)"
 ONE, TWO = spec_of(arrive_barrier="a"), spec_of(arrive_barrier="a", indexes=2)
 POOL = spec_of(arrive_barrier="a", more={"completions": 2})
+QUEUE = spec_of(arrive_barrier="a", more={"completions": None, "parallelism": 2})
 
 
 def at_a(job, *arrivals):
@@ -50,6 +51,9 @@ def gone(spec, failure=None):
         (TWO, [f"{N}/0"], False),
         (TWO, [("u1", f"{N}-x7k2p", 5), ("u2", f"{N}-bbbbb", 5)], False),
         (POOL, [("u1", f"{N}-x7k2p", 5), ("u2", f"{N}-bbbbb", 5)], True),
+        (QUEUE, [("u1", f"{N}-x7k2p", 5), ("u2", f"{N}-bbbbb", 5)], True),
+        (QUEUE, [("u1", f"{N}-x7k2p", 5)], False),
+        (spec_of(arrive_barrier="a", more={"completions": None}), [("u1", f"{N}-x7k2p", 5)], True),
         (POOL, [("u1", f"{N}-x7k2p", 5), ("u2", "other-bbbbb", 5)], False),
     ],
 )

@@ -206,6 +206,13 @@ def test_work_that_has_arrived_does_not_start_again_when_its_job_is_gone():
     assert plan.left[backfill.name] == "its work has arrived at barrier/a, barrier/b"
 
 
+def test_a_complete_job_that_is_reported_as_failed_is_left_with_a_remedy():
+    reported = barrier("a", failures=[failure_of(job="j")])
+    plan = Namespace(job("j", "Complete", arrive_barrier="a"), reported).plan("j")
+    remedy = "delete it and repeat this command, or arrive for it"
+    assert (plan.start, plan.left) == ([], {"j": f"is complete without its arrival at barrier/a: {remedy}"})
+
+
 @pytest.mark.parametrize("all_indexes, kept", [(False, {0}), (True, set())])
 def test_all_indexes_keeps_none(all_indexes, kept):
     (start,) = Namespace(job_of("j", spec_of(indexes=2), done="0")).plan("j", all_indexes=all_indexes).start
