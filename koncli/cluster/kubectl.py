@@ -25,7 +25,7 @@ __all__ = ["Forward", "KubectlError", "output_of"]
 _SHELL: Final = '"$@" </dev/null & exec >/dev/null 2>&1; read -r _; trap : TERM; kill 0; wait'
 _READY: Final = re.compile(r"^Forwarding from 127\.0\.0\.1:([0-9]+) ", re.MULTILINE)
 SHOW_AFTER: Final = 1.0
-"""Seconds after which the messages of a running kubectl are shown: a login program may wait for the user."""
+"""Seconds for which kubectl must run on after a message before that is shown: a login program may wait for the user."""
 MIN_AGE: Final = 5.0
 """Seconds for which a new forward is not replaced."""
 
@@ -63,16 +63,19 @@ def output_of(command: Sequence[str], env: Mapping[str, str], *, is_quiet: bool 
 
 
 def _communicate(process: subprocess.Popen[bytes]) -> tuple[bytes, bytes, int]:
-    """Return the output, the messages, and how many bytes of those were shown while the process ran."""
-    shown = 0
+    """Return the output, the messages, and how many bytes of those were shown while the process ran.
+
+    A message is shown only if kubectl still runs a round later. Its own error comes just before it exits.
+    """
+    shown = seen = 0
     while True:
         try:
             output, errors = process.communicate(timeout=SHOW_AFTER)
         except subprocess.TimeoutExpired as waiting:
             errors = waiting.stderr or b""
-            if len(errors) > shown:
-                message(errors[shown:].decode(errors="replace").rstrip("\n"))
-                shown = len(errors)
+            if seen > shown:
+                message(errors[shown:seen].decode(errors="replace").rstrip("\n"))
+            shown, seen = seen, len(errors)
         else:
             return output, errors, shown
 

@@ -5,7 +5,7 @@
 CONTEXT/NAMESPACE     the content of the Secret in a namespace, as JSON
 addresses             JSON: `pod/x:port` or `service/x:port` → port of this machine; an IP address → `pod/x`
 refusal               JSON: a word of the arguments → the error of such a call
-login                 text of a login program, printed before it takes `login-takes` seconds
+login                 text of a login program, which waits until this file is removed
 hangs                 while this exists, new connections are accepted, and nothing is forwarded
 calls                 the arguments of each call
 """
@@ -102,13 +102,8 @@ def _main(folder: Path, context: str, timeout: str, *arguments: str) -> None:
         _fail(f"error: unexpected {context} {timeout}")
     with (folder / "calls").open("a") as calls:
         calls.write(" ".join((context, *arguments)) + "\n")
-    login = folder / "login"
-    if login.exists():
-        sys.stderr.write(login.read_text())
-        sys.stderr.flush()
-        time.sleep(float((folder / "login-takes").read_text()))  # noqa: TID251 - as a person would
-        login.unlink()
-        _fail("Unable to connect to the server: context deadline exceeded")
+    if (login := folder / "login").exists():
+        _log_in(login)
     for word, text in _read(folder, "refusal").items():
         if word in arguments:
             _fail(text)
@@ -124,6 +119,14 @@ def _main(folder: Path, context: str, timeout: str, *arguments: str) -> None:
         _forward(folder, arguments[4], int(arguments[5].removeprefix(":")))
     else:
         _fail(f"error: unexpected {arguments}")
+
+
+def _log_in(login: Path) -> NoReturn:
+    sys.stderr.write(login.read_text())
+    sys.stderr.flush()
+    while login.exists():
+        time.sleep(0.01)  # noqa: TID251 - this program imports nothing of the tests
+    _fail("Unable to connect to the server: context deadline exceeded")
 
 
 def _get_secret(context: Path, path: list[str]) -> None:

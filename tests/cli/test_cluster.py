@@ -6,10 +6,13 @@ import json
 import os
 import signal
 import sys
+from subprocess import TimeoutExpired
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
+from koncli.cluster.kubectl import _communicate
 from konductor_core.storage import acl
 from tests.cli.conftest import cli_on
 from tests.cli.kubectl import Kubectl
@@ -189,8 +192,21 @@ def test_without_kubectl_the_error_names_it(cli: Cli, kubectl: Kubectl) -> None:
 @pytest.mark.extended
 def test_a_login_that_takes_longer_than_the_timeout_is_shown_and_waited_for(cli: Cli, kubectl: Kubectl) -> None:
     kubectl.write("login", "enter the code ABCD\n")
-    kubectl.write("login-takes", "1.2")
-    assert cli.ok("get", "barriers", KONDUCTOR_CONNECT_TIMEOUT="500ms").err.startswith("enter the code ABCD\n")
+    running = cli.start("get", "barriers")
+    running.said("enter the code ABCD")
+    (kubectl.folder / "login").unlink()
+    assert running.end().code == 0
+
+
+def test_an_error_that_kubectl_prints_just_before_it_exits_is_not_shown_as_a_prompt(capsys) -> None:
+    rounds = [b"enter the code\n", b"enter the code\nerror: no route\n"]
+    process = Mock()
+    process.communicate.side_effect = [
+        *(TimeoutExpired("kubectl", 1, stderr=text) for text in rounds),
+        (b"", rounds[1]),
+    ]
+    _, errors, shown = _communicate(process)
+    assert (capsys.readouterr().err, errors[shown:]) == ("enter the code\n", b"error: no route\n")
 
 
 @pytest.mark.extended
