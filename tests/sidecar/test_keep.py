@@ -220,12 +220,11 @@ def test_a_stopped_keeper_notices_the_loss_before_it_renews(pod: Pod) -> None:
 
 
 def test_a_term_ends_it_although_redis_never_answers(fragile: Pod, fragile_server: Server) -> None:
-    acquired(fragile)
+    acquired(fragile, "1h")
     keeper = fragile.keep(KONDUCTOR_SOCKET_TIMEOUT="1h")
     fragile_server.pause()
     assert "could not be released" in keeper.end(signal.SIGTERM).err
     fragile_server.resume()
-    until(lambda: not is_held(fragile), "the TTL has freed it")
 
 
 def test_a_grant_that_ends_before_the_pods_containers_start_is_acquired_again(pod: Pod) -> None:

@@ -1,4 +1,7 @@
-"""`koncli exec` and a lost lease: the command and its descendants end before the lease does."""
+"""`koncli exec` and a lost lease: the command and its descendants end before the lease does.
+
+`test_guardian.py` has the moments on a controlled clock, and `tests/faults/test_exec.py` in real time.
+"""
 
 from __future__ import annotations
 
@@ -51,14 +54,6 @@ def gone(pid: int) -> bool:
         return True
 
 
-def expiry(s: Cli) -> float:
-    """Return the present end of the lease by the monotonic clock, rather too late."""
-    status = s.k.semaphore("s").status()
-    expires_ms = status.holders[0].expires_ms
-    assert expires_ms is not None
-    return time.monotonic() + (expires_ms - status.now_ms) / 1000
-
-
 def hold_back_renewals(own: Server, leases: str = "semaphore:s") -> float:
     """Let Redis answer no more calls; return the end of the lease, which no renewal can have moved since."""
     with own.client() as client:
@@ -105,12 +100,11 @@ def test_a_command_that_does_not_end_is_killed_with_all_it_started(s: Cli) -> No
     assert all(gone(pid) for pid in pids)
 
 
-def test_with_redis_away_the_kill_comes_before_the_end_of_the_lease(s: Cli, own: Server) -> None:
+def test_with_redis_away_the_command_is_ended_and_killed(s: Cli, own: Server) -> None:
     running, log, pids = hold(s, "ignore", "children", witnesses=3)
     until(lambda: s.k.semaphore("s").status().counters["renewals"] >= 1, "it was renewed")
-    end = hold_back_renewals(own)
+    hold_back_renewals(own)
     until(lambda: all(gone(pid) for pid in pids), "all are gone")
-    assert alive(log)[-1] < end
     assert noted(log).count("SIGTERM") == 3
     ended = running.end()
     assert ended.code == 6
@@ -141,12 +135,10 @@ def _kill(pid: int) -> None:
 
 
 @pytest.mark.parametrize("attack", [_kill, _stop])
-def test_if_koncli_is_killed_or_stopped_nothing_runs_beyond_the_lease(s: Cli, attack: Callable[[int], None]) -> None:
+def test_if_koncli_is_killed_or_stopped_the_command_is_ended_and_killed(s: Cli, attack: Callable[[int], None]) -> None:
     running, log, pids = hold(s, "ignore", "children", witnesses=3)
     attack(running.process.pid)
-    end = expiry(s)
     until(lambda: all(gone(pid) for pid in pids), "all are gone")
-    assert alive(log)[-1] < end + 0.05  # the clock of the test looked after the server's
     assert noted(log).count("SIGTERM") == 3
 
 

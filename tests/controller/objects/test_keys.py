@@ -66,24 +66,32 @@ async def test_the_lease_of_an_ended_pod_is_released_from_a_key(any_server: Serv
         await stage.shown("table", M, keysBusy=0, phase="Unlocked")
 
 
-async def test_listed_keys_are_restored_with_their_holders(any_server: Server) -> None:
-    async with Stage(any_server.url) as stage, stage.controller():
-        await stage.api.apply(M, "table", {"keyed": True})
-        await stage.api.apply(B, "nightly", {"expected": 2, "keyed": True})
-        await stage.shown("nightly", keysTotal=0)
-        lease = await stage.konductor.mutex("table", key="orders").lock(holder="a", ttl="1h", renew=True)
-        await stage.konductor.barrier("nightly", key="monday").arrive("a")
-        await stage.shown("table", M, keysBusy=1)
-        await stage.shown("nightly", keysTotal=1)
+async def test_listed_keys_are_restored_with_their_holders(any_server: Server, caplog) -> None:
+    async with Stage(any_server.url) as stage:
+
+        def is_listed(kind, name, field):
+            return any(row.get(field) for row in stage.api.status(kind, name).get("keys", ()))
+
+        async with stage.controller():
+            await stage.api.apply(M, "table", {"keyed": True})
+            await stage.api.apply(B, "nightly", {"expected": 2, "keyed": True})
+            await stage.shown("table", M, keysTotal=0)
+            await stage.shown("nightly", keysTotal=0)
+            lease = await stage.konductor.mutex("table", key="orders").lock(holder="a", ttl="1h", renew=True)
+            await stage.konductor.barrier("nightly", key="monday").arrive("a")
+            await eventually(lambda: is_listed(M, "table", "holders"), "the holder is listed")
+            await eventually(lambda: is_listed(B, "nightly", "arrivals"), "the arrival is listed")
         wipe(any_server)
         with pytest.raises(NotFound):
             await stage.konductor.mutex("table", key="orders").lock(timeout=0, holder="b")
-        await stage.konductor.barrier("nightly", key="monday").arrive("b", exist_timeout=PATIENCE)
-        assert (await stage.konductor.barrier("nightly", key="monday").status()).phase == "Open"
-        with pytest.raises(WouldBlock):
-            await stage.konductor.mutex("table", key="orders").lock(timeout=0, holder="b")
-        assert not lease.lost.is_set()
-        assert await lease.release() == "released"
+        async with stage.controller():
+            await eventually(lambda: "restored 2 of its objects" in caplog.text, "both are back")
+            await stage.konductor.barrier("nightly", key="monday").arrive("b")
+            assert (await stage.konductor.barrier("nightly", key="monday").status()).phase == "Open"
+            with pytest.raises(WouldBlock):
+                await stage.konductor.mutex("table", key="orders").lock(timeout=0, holder="b")
+            assert not lease.lost.is_set()
+            assert await lease.release() == "released"
 
 
 @pytest.mark.extended
