@@ -179,8 +179,8 @@ $(VENV)/.test: pyproject.toml $(VENV)/.made
 	@touch $@
 
 $(VENV)/.mutants: $(VENV)/.all
-	@echo "installing koncli[mutants] into $(VENV)"
-	@$(INSTALL) --editable '.[mutants]'
+	@echo "installing mutmut into $(VENV)"
+	@$(INSTALL) 'mutmut>=3.10'
 	@touch $@
 
 # Not every platform has wheels of the extras. The demo then takes a server from the PATH, and its page has no graph.

@@ -74,7 +74,7 @@ class Api:
                 return None
             assert response.ok, f"{method} {url}: {await response.text()}"
             reply: Document = await response.json()
-        if reply["kind"] == kind:
+        if reply["kind"] == kind and "resourceVersion" in reply["metadata"]:  # the reply to a DELETE may lack it
             self._store(reply)
         return reply
 
