@@ -357,3 +357,41 @@ def test_a_pod_loses_its_own_arrival_if_it_meets_a_gang_or_its_successor_would_c
 def test_a_pod_of_an_earlier_release_keeps_its_id(spec, participant):
     [entry] = counted(job(spec=spec), replace(of_job("ok")[0], work="")).done
     assert entry.participant.id == participant
+
+
+def test_the_rosters_of_several_jobs_add_up():
+    complete = [job("Complete", uid=uid, succeeded=1) for uid in "ab"]
+    assert summary(*complete, job(uid="c", spec=THREE), job(uid="d", spec={"completions": 2})) == "a b | ? ? ? ? ? | "
+    workers = [pod("crash", name=uid, job=uid, annotations=GANG) for uid in "ab"]
+    assert [entry.pod.name for entry in counted(*workers).left] == ["a", "b"]
+
+
+def test_pods_that_ended_before_the_epoch_are_still_given_to_redis_which_compares_their_time():
+    found = counted(pod("ok"), *of_job("crash", annotations=GANG), times=TIMES._replace(epoch_ms=LATER * 1000))
+    assert ([entry.pod.name for entry in (*found.done, *found.left)], found.expected) == (["p", "p0"], {})
+
+
+def test_of_the_pods_that_a_job_may_have_counted_one_that_has_not_failed_arrives():
+    [entry] = counted(job("Complete", succeeded=1), *of_job("running gone", "crash")).done
+    assert (entry.pod.name, entry.pod.phase) == ("p0", "Succeeded")
+
+
+def test_a_stopped_pod_that_its_job_has_counted_leaves_an_arrival_missing():
+    its_job = job("Complete", annotations=SIGNAL, spec={"completions": 2}, succeeded=2)
+    pods = of_job("ok", "ok signalled deleted", pool=True, annotations=SIGNAL)
+    failure = counted(replace(its_job, counted=("uid-p1",)), *pods).expected["j"].failure
+    assert (failure.lost, failure.reason) == (1, "the pod was stopped (LeaseLost), job/j counts that as a success")
+
+
+def test_an_index_without_a_pod_has_nothing_of_the_pod_that_stands_in_for_it():
+    pods = shards("crash evicted marked")
+    failure = counted(job("Failed", spec=indexed(2)), *pods).expected["j/1"].failure
+    assert (failure.reason, failure.pod, failure.container) == ("job/j ended with a failure", "", "")
+    its_job = job("Complete", spec=indexed(2), completedIndexes="0-1")
+    [entry] = counted(its_job, *shards("ok")).by_status["j"]
+    assert (entry.pod.is_template, entry.pod.gone, entry.pod.ended_ms) == (True, True, JOB_ENDED * 1000)
+
+
+def test_a_command_that_names_an_id_is_that_participant():
+    calling = {"annotations": {}, "spec": {"containers": [{"command": ["koncli", "barrier", "arrive", "b", "orders"]}]}}
+    assert summary(pod(**calling)) == " | orders | "
