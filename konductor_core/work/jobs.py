@@ -59,6 +59,7 @@ class Job:
     created_ms: int = 0
     ended_ms: int = 0
     templates: tuple[Attempt, ...] = ()
+    has_deletion_timestamp: bool = False
     gone: bool = False
 
     @property
@@ -96,11 +97,16 @@ class Job:
             start = max(start, last + 1)
 
     def after(self, before: Job) -> Job:
-        """Return what is known of a Job that was seen `before`. Its status lists each counted pod for a moment only."""
+        """Return what is known of a Job that was seen `before`. Its status lists each counted pod for a moment only.
+
+        Once its deletion has begun, the successes that it counts may be pods that the deletion has stopped.
+        """
         is_older = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
         latest = replace(before, gone=self.gone) if is_older else self
         if not latest.outcome:
             latest = replace(latest, ended_ms=(before.ended_ms or self.ended_ms) if self.gone else 0)
+        if before.has_deletion_timestamp:
+            return replace(latest, succeeded=before.succeeded, completed=before.completed, counted=before.counted)
         return replace(latest, counted=tuple(dict.fromkeys((*before.counted, *self.counted))))
 
     @classmethod
@@ -134,6 +140,7 @@ class Job:
             created_ms=moment_ms(metadata.get("creationTimestamp")),
             ended_ms=moment_ms(end.get("lastTransitionTime")),
             templates=templates,
+            has_deletion_timestamp="deletionTimestamp" in metadata,
         )
 
 

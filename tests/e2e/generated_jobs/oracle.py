@@ -42,8 +42,12 @@ class Oracle:
     _succeeded: set[str | int | None] = field(default_factory=set)
     _called: set[str | int | None] = field(default_factory=set)
     _acknowledged: set[str | int | None] = field(default_factory=set)
-    is_deleted_in_mid_work: bool = False
-    """Such a Job may be about to be created again, whatever its status says while its pods are stopped."""
+    before_deletion: Document | None = None
+    """A Job as it was when it was deleted in mid-work. What it counts while its pods are stopped proves nothing."""
+
+    @property
+    def is_deleted_in_mid_work(self) -> bool:
+        return self.before_deletion is not None
 
     def record_exit(self, pod: Document) -> None:
         """Take note of a pod as the API server has stored it with its final status."""
@@ -100,15 +104,18 @@ class Oracle:
         on_completion = scenario.arrival is Arrival.COMPLETION
         if on_completion and (jobs.is_decided(job) or jobs.is_deleted(job)):
             return scenario.participants
+        job = self.before_deletion or job
         if scenario.shape is Shape.INDEXED:
             failed = jobs.indexes(job, "failedIndexes") if on_completion else set()
             return len(jobs.indexes(job, "completedIndexes") | self._succeeded | failed)
         return min(scenario.participants, max(jobs.succeeded(job), len(self._succeeded)))
 
     def _fewest_arrivals(self, job: Document) -> int:
-        scenario = self.scenario
+        scenario, job = self.scenario, self.before_deletion or job
         if scenario.arrival in {Arrival.KONCLI, Arrival.START}:
-            proven = len(self._acknowledged)
+            # Without indexes, the pod that replaces a failed one arrives in its place.
+            has_names = scenario.shape in {Shape.ONE_POD, Shape.INDEXED}
+            proven = len(self._acknowledged if has_names else self._acknowledged & self._succeeded)
         elif scenario.arrival is Arrival.SUCCESS:
             proven = jobs.succeeded(job)
         elif not self.is_deleted_in_mid_work:
@@ -123,6 +130,6 @@ class Oracle:
             return self.is_deleted_in_mid_work
         if scenario.shape in {Shape.ONE_POD, Shape.INDEXED} and len(self._acknowledged) == scenario.participants:
             return False
-        if jobs.succeeded(job) >= scenario.participants:
+        if jobs.succeeded(self.before_deletion or job) >= scenario.participants:
             return False
         return jobs.is_decided(job) or jobs.is_deleted(job) or bool(jobs.indexes(job, "failedIndexes"))

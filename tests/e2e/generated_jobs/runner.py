@@ -157,7 +157,7 @@ class Run:
         elif action is Action.EXCEED_DEADLINE:
             await self._api.request("PATCH", "Job", name, {"spec": {"activeDeadlineSeconds": 1}})
         else:
-            self._oracle.is_deleted_in_mid_work = True
+            self._oracle.before_deletion = self._job
             policy = "Background" if action is Action.DELETE_JOB else "Foreground"
             await self._api.request("DELETE", "Job", name, {"propagationPolicy": policy})
             await self._until(lambda: jobs.is_deleted(self._job))
