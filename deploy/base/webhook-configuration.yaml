@@ -345,8 +345,9 @@ webhooks:
     scope: Namespaced
   matchConditions:
   - name: ended
-    expression: oldObject.?status.?phase.orValue('') == 'Failed' || (oldObject.?status.?phase.orValue('') == 'Succeeded' &&
-      oldObject.metadata.?annotations.orValue({}).exists(k, k in ['konductor.io/arrive-barrier', 'konductor.io/done-waitgroup']))
+    expression: oldObject.?status.?phase.orValue('') == 'Failed' || ((oldObject.?status.?phase.orValue('') == 'Succeeded'
+      || 'konductor.io/main-container' in oldObject.metadata.?annotations.orValue({})) && oldObject.metadata.?annotations.orValue({}).exists(k,
+      k in ['konductor.io/arrive-barrier', 'konductor.io/done-waitgroup']))
   objectSelector:
     matchExpressions:
     - key: konductor.io/coordinated
@@ -390,4 +391,4 @@ webhooks:
   matchConditions:
   - name: ended
     expression: has(oldObject.spec.template.metadata.annotations) && oldObject.spec.template.metadata.annotations.exists(k,
-      k.startsWith('konductor.io/')) && oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'])
+      k.startsWith('konductor.io/'))

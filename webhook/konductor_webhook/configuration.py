@@ -1,7 +1,7 @@
 """The webhook configurations: which requests the API server sends, and what it does without an answer.
 
 Pods with annotations are refused while the webhook is down (`Fail`), all other requests are allowed (`Ignore`).
-Deletions of ended pods and Jobs are sent for their tombstones, and are never refused.
+Deletions of Jobs and of ended pods are sent for their tombstones, and are never refused.
 """
 
 from __future__ import annotations
@@ -151,21 +151,20 @@ def _objects(namespace: str) -> Json:
 
 
 def _ended_pods(namespace: str) -> Json:
-    """Deletions of injected pods that have failed, or have succeeded and arrive by their annotations."""
-    arrives = (
-        f"oldObject.metadata.?annotations.orValue({{}}).exists(k, k in {[str(each) for each in ARRIVES.values()]})"
-    )
+    """Deletions of injected pods that have failed, or arrive by their annotations and may have succeeded."""
+    annotations = "oldObject.metadata.?annotations.orValue({})"
+    arrives = f"{annotations}.exists(k, k in {[str(each) for each in ARRIVES.values()]})"
     phase = "oldObject.?status.?phase.orValue('')"
+    may_have_succeeded = f"{phase} == 'Succeeded' || '{Annotation.MAIN_CONTAINER}' in {annotations}"
     return {
-        **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || ({phase} == 'Succeeded' && {arrives})"),
+        **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || (({may_have_succeeded}) && {arrives})"),
         "objectSelector": {"matchExpressions": [{"key": COORDINATED_LABEL, "operator": "Exists"}]},
     }
 
 
 def _ended_jobs(namespace: str) -> Json:
-    """Deletions of ended Jobs whose pods have annotations."""
-    ended = "oldObject.?status.?conditions.orValue([]).exists(c, c.type in ['Complete', 'Failed'])"
-    return _deletions(namespace, "batch", "jobs", f"{_annotated('oldObject.spec.template.metadata')} && {ended}")
+    """Deletions of Jobs whose pods have annotations. A deletion ends a Job that has not finished."""
+    return _deletions(namespace, "batch", "jobs", _annotated("oldObject.spec.template.metadata"))
 
 
 def _deletions(namespace: str, group: str, resource: str, expression: str) -> Json:
