@@ -6,6 +6,7 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.models import BarrierStatus, WaitGroupStatus
+from konductor_core.values.durations import SECOND
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -58,7 +59,10 @@ class JobArrivals:
         return {index for index in succeeded if self._of_pod(index) is not None}
 
     def is_done(self) -> bool:
-        """Tell if all the work has arrived. After a failure of the Job, that must be thanks to a later attempt."""
+        """Tell if all the work has arrived.
+
+        After a failure of the Job, that must be thanks to a later attempt, or to the success of its main containers.
+        """
         job, arrivals = self._job, self._all()
         if not arrivals:
             return False
@@ -68,6 +72,12 @@ class JobArrivals:
             return False
         if job.deleted_ms is not None:
             return any(arrival.at_ms > job.deleted_ms for arrival in arrivals)
+        if (
+            job.exists
+            and job.arrive_on == "success"
+            and all(arrival.at_ms > job.created_ms + SECOND for arrival in arrivals)
+        ):
+            return True  # Kubernetes has the creation in whole seconds
         if any(job.arrival_ids(None).values()):  # all attempts look the same
             return False
         own_names = {job.name, *(f"{job.name}-{index}" for index in job.indexes)}

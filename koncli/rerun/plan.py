@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
@@ -10,7 +11,7 @@ from koncli.rerun.victims import failed_in_wait
 from konductor_core.errors import Denied
 from konductor_core.explain.graph import failures, unmet
 from konductor_core.models import GateStatus
-from konductor_core.values.identity import ObjectRef
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.work.jobs import ranges_text
 from konductor_core.work.schedules import SCHEDULED
 
@@ -50,12 +51,14 @@ class Start:
     job: PipelineJob
     kept_indexes: set[int]
     note: str = ""
+    is_victim: bool = False
 
     @property
     def reason(self) -> str:
         """Why the Job is started, and which indexes it keeps."""
         job = self.job
-        why = f"has failed: {job.reason}" if job.uid else f"for {job.body['metadata']['annotations'][SCHEDULED]}"
+        failed = "has failed in its wait" if self.is_victim else "has failed"
+        why = f"{failed}: {job.reason}" if job.uid else f"for {job.body['metadata']['annotations'][SCHEDULED]}"
         detail = f"keeps indexes {ranges_text(self.kept_indexes)}" if self.kept_indexes else self.note
         return f"{why}; {detail}" if detail else why
 
@@ -97,7 +100,8 @@ def make_plan(
             plan.left[job.name] = why
             plan.done += [] if job.exists else [job.name]
         else:
-            plan.start.append(Start(job, set() if all_indexes else arrivals.indexes_to_keep()))
+            kept_indexes = set() if all_indexes else arrivals.indexes_to_keep()
+            plan.start.append(Start(job, kept_indexes, is_victim=all(job is not named for named in chosen)))
         if not why or job.is_active:
             statuses |= {status.ref: status for status in _read_all(namespace, job.waits, job.run).values()}
     if not force:
@@ -166,12 +170,14 @@ def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
 def _note_failures(plan: Plan, statuses: Iterable[Status], jobs: Mapping[str, PipelineJob]) -> None:
     """Say which of the reported failures the plan does not repair."""
     for status in statuses:
-        for name in (failure.job for failure in failures(status) if failure.job):
-            if name not in jobs:
-                plan.left.setdefault(name, "has failed too, and needs a rerun of its own")
-            elif jobs[name].outcome == "Complete":
-                remedy = "delete it and repeat this command, or arrive for it"
-                plan.left[name] = f"is complete without its arrival at {status.ref.id}: {remedy}"
+        for failure in (failure for failure in failures(status) if failure.job):
+            if (job := jobs.get(failure.job)) is None:
+                plan.left.setdefault(failure.job, "has failed too, and needs a rerun of its own")
+            elif job.outcome == "Complete":
+                again = "delete it and repeat this command" if job.cron_job else "kubectl replace --force its manifest"
+                verb = "arrive" if status.kind is Kind.BARRIER else "done"
+                arrive = shlex.join(["koncli", status.kind.lower(), verb, status.ref.target, failure.id])
+                plan.left[job.name] = f"is complete without its arrival: {again}, or if its work is done: {arrive}"
 
 
 def _respect_forbid(namespace: Namespace, plan: Plan) -> None:

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
-_WAIT_EXIT_CODES: Final = (WaitTimeout.exit_code, Failed.exit_code)
 _CREATION_LAG_MS: Final = 5_000
 """An object and a Job that are applied together begin at most this far apart."""
 _OPENINGS: Final = frozenset({"opened", "done"})
@@ -31,13 +30,19 @@ _EPOCH_STARTS: Final = frozenset({"created", "replaced", "reset"})
 class History(NamedTuple):
     """The past of a closed object, in ms since 1970. No wait that began after `closed_ms` has got past it.
 
-    `failed_waiters` are the pods whose waits its failure has ended.
+    `failed_waiters` are the pods whose waits its failure has ended. It `was_reopened` if it had failed earlier.
     """
 
     epoch_ms: int
     closed_ms: int
     has_failed: bool
     failed_waiters: frozenset[str]
+    was_reopened: bool = False
+
+    def explains(self, exit_code: int) -> bool:
+        """Tell if a wait for the object can have ended with an exit code. Other programs use the same ones."""
+        has_ever_failed = self.has_failed or self.was_reopened
+        return exit_code == WaitTimeout.exit_code or (exit_code == Failed.exit_code and has_ever_failed)
 
     @classmethod
     def of(cls, status: Status, parent: Status, events: Sequence[Event]) -> History:
@@ -57,7 +62,8 @@ class History(NamedTuple):
                 closed_ms = max(closed_ms, event.at_ms)
             is_open = event.type in _OPENINGS
         epoch_ms = status.created_ms // 1000 * 1000  # as exact as the times of Kubernetes
-        return cls(epoch_ms, closed_ms, getattr(status, "phase", None) == "Failed", frozenset(waiters))
+        was_reopened = any(event.type == "reopened" for event in events)
+        return cls(epoch_ms, closed_ms, getattr(status, "phase", None) == "Failed", frozenset(waiters), was_reopened)
 
 
 def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
@@ -65,7 +71,7 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
     if job.ended_ms < history.epoch_ms:
         return False
     if job.failure and job.failure.container:
-        return _reported_in_wait(job, wait, job.failure.container, job.failure.reason)
+        return _reported_in_wait(job, wait, history, job.failure.container, job.failure.reason)
     pods = _last_failed_pods(job.pods)
     is_past_deadline = job.reason == "DeadlineExceeded"
     if pods and not is_past_deadline:
@@ -96,16 +102,16 @@ def _pod_failed_in_wait(job: PipelineJob, pod: Json, wait: ObjectRef, history: H
         if not _calls_wait(container, wait):
             return False
         was_closed = time_ms(end.get("startedAt")) >= history.closed_ms
-        return pod["metadata"]["name"] in history.failed_waiters or (was_closed and end["exitCode"] in _WAIT_EXIT_CODES)
+        return pod["metadata"]["name"] in history.failed_waiters or (was_closed and history.explains(end["exitCode"]))
     return False
 
 
-def _reported_in_wait(job: PipelineJob, wait: ObjectRef, container: str, reason: str) -> bool:
+def _reported_in_wait(job: PipelineJob, wait: ObjectRef, history: History, container: str, reason: str) -> bool:
     """Judge a deleted Job by the container and the reason that the controller has reported."""
     if container.startswith(("konductor-wait-", "konductor-acquire")):
         return wait in job.annotated_waits
     exit_code = re.search(r"exited with code (\d+)", reason)
-    return wait not in job.annotated_waits and exit_code is not None and int(exit_code[1]) in _WAIT_EXIT_CODES
+    return wait not in job.annotated_waits and exit_code is not None and history.explains(int(exit_code[1]))
 
 
 def _calls_wait(container: Json, wait: ObjectRef) -> bool:

@@ -23,6 +23,7 @@ N = f"n-{MINUTE}"
 INDEX = "$(annotation:batch.kubernetes.io/job-completion-index)"
 ONE, TWO = spec_of(arrive_barrier="a"), spec_of(arrive_barrier="a", indexes=2)
 POOL = spec_of(arrive_barrier="a", more={"completions": 2})
+CALL = "koncli barrier arrive a; work"
 QUEUE = spec_of(arrive_barrier="a", more={"completions": None, "parallelism": 2})
 
 
@@ -69,14 +70,32 @@ def test_a_wait_group_knows_who_is_done(status, expected):
 @pytest.mark.parametrize(
     "job, arrivals, expected",
     [
-        pytest.param(job_of("j", ONE), [("j", "again", 21)], True, id="a later attempt has arrived"),
-        pytest.param(job_of("j", ONE), [("j", "", 21)], True, id="a user has arrived for it"),
-        pytest.param(job_of("j", ONE), [("j", "first", 20)], False, id="it repeated finished work"),
-        pytest.param(job_of("j", ONE), [("j", "j", 20.5)], False, id="it arrived and then failed"),
-        pytest.param(job_of("j", TWO), [("j/0", "j-0", 21), ("j/1", "j-1", 21)], False, id="so did its indexes"),
-        pytest.param(job_of("j", POOL), [("u", "j-bbbbb", 21), ("v", "j-ccccc", 21)], False, id="so did its pods"),
-        pytest.param(job_of("j", TWO), [("j/0", "k-0", 21), ("j/1", "j-1", 15)], True, id="another did the rest"),
-        pytest.param(job_of("j", spec_of(arrive_barrier="a", arrival_id="x")), [("x", "", 21)], False, id="whose?"),
+        pytest.param(job_of("j", spec_of(CALL)), [("j", "again", 21)], True, id="a later attempt has arrived"),
+        pytest.param(job_of("j", spec_of(CALL)), [("j", "", 21)], True, id="a user has arrived for it"),
+        pytest.param(job_of("j", spec_of(CALL)), [("j", "first", 20)], False, id="it repeated finished work"),
+        pytest.param(job_of("j", spec_of(CALL)), [("j", "j", 20.5)], False, id="it arrived and then failed"),
+        pytest.param(
+            job_of("j", spec_of(CALL, indexes=2)),
+            [("j/0", "j-0", 21), ("j/1", "j-1", 21)],
+            False,
+            id="so did its indexes",
+        ),
+        pytest.param(
+            job_of("j", spec_of(CALL, more={"completions": 2})),
+            [("u", "j-bbbbb", 21), ("v", "j-ccccc", 21)],
+            False,
+            id="so did its pods",
+        ),
+        pytest.param(
+            job_of("j", spec_of(CALL, indexes=2)),
+            [("j/0", "k-0", 21), ("j/1", "j-1", 15)],
+            True,
+            id="another did the rest",
+        ),
+        pytest.param(job_of("j", spec_of(CALL, arrival_id="x")), [("x", "", 21)], False, id="whose?"),
+        pytest.param(job_of("j", ONE), [("j", "j", 15)], True, id="only its helper container has failed"),
+        pytest.param(job_of("j", ONE), [("j", "j", 11)], False, id="the success may be an earlier attempt's"),
+        pytest.param(job_of("j", TWO), [("j/0", "j-0", 5), ("j/1", "j-1", 15)], False, id="that of one index is"),
         pytest.param(job_of("j", ONE, deleted=30), [("j", "j", 31)], True, id="its successor has come and gone"),
         pytest.param(job_of("j", ONE, deleted=30), [("j", "j", 30)], False, id="it has no successor"),
         pytest.param(

@@ -206,11 +206,20 @@ def test_work_that_has_arrived_does_not_start_again_when_its_job_is_gone():
     assert plan.left[backfill.name] == "its work has arrived at barrier/a, barrier/b"
 
 
-def test_a_complete_job_that_is_reported_as_failed_is_left_with_a_remedy():
-    reported = barrier("a", failures=[failure_of(job="j")])
-    plan = Namespace(job("j", "Complete", arrive_barrier="a"), reported).plan("j")
-    remedy = "delete it and repeat this command, or arrive for it"
-    assert (plan.start, plan.left) == ([], {"j": f"is complete without its arrival at barrier/a: {remedy}"})
+@pytest.mark.parametrize(
+    "cron_job, again",
+    [(None, "kubectl replace --force its manifest"), (cron_job_of(), "delete it and repeat this command")],
+)
+def test_a_complete_job_that_is_reported_as_failed_is_left_with_a_remedy(cron_job, again):
+    complete = job_of("j", spec_of(arrive_barrier="a"), "Complete", cron_job=cron_job)
+    plan = Namespace(complete, barrier("a", failures=[failure_of(job="j")])).plan("j")
+    remedy = f"{again}, or if its work is done: koncli barrier arrive a j"
+    assert (plan.start, plan.left) == ([], {"j": f"is complete without its arrival: {remedy}"})
+
+
+def test_the_plan_says_why_it_starts_a_job_that_was_not_named():
+    plan = Namespace(EXTRACT, A, job("load", wait_barrier="a")).plan("extract")
+    assert [start.reason.partition(":")[0] for start in plan.start] == ["has failed", "has failed in its wait"]
 
 
 @pytest.mark.parametrize("all_indexes, kept", [(False, {0}), (True, set())])

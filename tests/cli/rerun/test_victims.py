@@ -63,7 +63,7 @@ IN_WAIT, OWN = pod_of(waiter(6)), pod_of(waiter(0), main=ended("main", 9))
             False,
             id="one index failed on its own",
         ),
-        pytest.param(CALLS, [pod_of(main=command(6))], True, id="koncli says that the barrier failed"),
+        pytest.param(CALLS, [pod_of(main=command(6))], False, id="6, but the barrier has never failed"),
         pytest.param(CALLS, [pod_of(main=command(3))], True, id="koncli timed out"),
         pytest.param(CALLS, [pod_of(command(3), main=ended("app", None))], True, id="in an own init container"),
         pytest.param(CALLS, [pod_of(main=command(1))], False, id="the script failed otherwise"),
@@ -83,6 +83,8 @@ def test_the_pods_show_where_a_job_failed(spec, pods, expected):
         pytest.param(CALLS, [pod_of(main=command(3))], "", history(closed=12), False, id="may have passed"),
         pytest.param(CALLS, [pod_of(main=command(3))], "", history(closed=11), True, id="cannot have passed"),
         pytest.param(CALLS, [pod_of(main=command(1))], "", history(0, 12, waiters=["p"]), True, id="Redis saw it wait"),
+        pytest.param(CALLS, [pod_of(main=command(6))], "", history(has_failed=True), True, id="the barrier failed"),
+        pytest.param(CALLS, [pod_of(main=command(6))], "", history()._replace(was_reopened=True), True, id="reopened"),
         pytest.param(ANNOTATED, [], "", history(closed=10), True, id="no pods, and cannot have passed"),
         pytest.param(ANNOTATED, [], "", history(closed=11), False, id="no pods, and may have passed"),
         pytest.param(CALLS, [], "", history(), False, id="no pods, and a script"),
@@ -104,7 +106,7 @@ def test_the_history_of_the_object_shows_whether_a_job_could_pass(spec, pods, re
         (ANNOTATED, "main", "container main exited with code 6", history(), False),
         (ANNOTATED, "", "the pod was stopped (WaitFailed)", history(), True),
         (ANNOTATED, "", "", history(closed=5), False),
-        (CALLS, "main", "container main exited with code 6", history(), True),
+        (CALLS, "main", "container main exited with code 6", history(has_failed=True), True),
         (CALLS, "main", "container main exited with code 64", history(), False),
         (CALLS, "main", "", history(), False),
         (CALLS, "konductor-acquire", "", history(), False),
@@ -137,3 +139,8 @@ def test_a_key_has_been_closed_since_its_last_reset_or_opening(types, closed, wa
 
 def test_an_object_that_waits_has_not_failed():
     assert not History.of(barrier("a", "Waiting"), barrier("a", "Waiting"), []).has_failed
+
+
+def test_an_object_that_was_reopened_explains_the_exit_code_of_a_failure():
+    waiting = barrier("a", "Waiting")
+    assert History.of(waiting, waiting, [Event(at_ms=ms(20), id="", type="reopened")]).explains(6)
