@@ -90,4 +90,5 @@ class LocalArrivals:
             self._say(f"pod {prefix}{pod.name} could not arrive at {keys.id}: {error}")
         else:
             failed = ", but it has failed" if done.phase == "Failed" else ""
-            self._say(f"{prefix}{keys.id}: {done.summary}{done.remark}{failed} (pod {prefix}{pod.name} has ended)")
+            ended = f"{'job' if pod.is_template else 'pod'} {prefix}{pod.name} has ended"
+            self._say(f"{prefix}{keys.id}: {done.summary}{done.remark}{failed} ({ended})")

@@ -177,6 +177,10 @@ def test_a_pod_has_ended_with_its_last_container_or_else_its_last_condition(cont
     assert read(life="ok", status=status).ended_ms == wanted * 1000
 
 
+def test_a_running_pod_has_not_ended_whatever_its_conditions_say():
+    assert read(status={"conditions": [{"lastTransitionTime": at(20)}]}).ended_ms == 0
+
+
 def test_a_later_state_of_a_pod_keeps_its_last_failure_and_its_end():
     crashed, running = pod("crash"), pod()
     restarting = replace(running, exit=crashed.exit)

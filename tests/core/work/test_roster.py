@@ -395,3 +395,31 @@ def test_an_index_without_a_pod_has_nothing_of_the_pod_that_stands_in_for_it():
 def test_a_command_that_names_an_id_is_that_participant():
     calling = {"annotations": {}, "spec": {"containers": [{"command": ["koncli", "barrier", "arrive", "b", "orders"]}]}}
     assert summary(pod(**calling)) == " | orders | "
+
+
+def test_participants_are_listed_under_the_names_of_their_attempts():
+    unconfirmed = job("Complete", uid="c", annotations=SIGNAL, succeeded=1)
+    listed = counted(job(uid="a", spec=indexed(1)), job("Failed", uid="b"), unconfirmed).expected
+    assert {work: each.name for work, each in listed.items()} == {"a/0": "a-0", "b": "b", "c": "c"}
+
+
+def test_the_pods_of_a_job_without_indexes_repeat_only_their_job():
+    assert list(counted(job(spec=THREE), *of_job("running", pool=True)).repeats) == ["j"]
+
+
+def test_the_pods_of_an_unknown_job_without_indexes_arrive_one_by_one():
+    assert summary(*of_job("ok", "ok", pool=True)) == "uid-p0 uid-p1 |  | "
+
+
+def test_a_failed_job_without_indexes_is_reported_by_its_failure_and_not_by_its_unseen_successes():
+    its_job = job("Failed", annotations=SIGNAL, spec=THREE, succeeded=2)
+    assert counted(its_job).expected["j"].failure.reason == "job/j ended with a failure"
+
+
+def test_a_pod_of_an_earlier_release_does_the_work_of_its_job():
+    assert summary(replace(job(), work="nightly"), replace(of_job("ok")[0], work="")) == "nightly |  | "
+
+
+def test_the_failure_of_a_large_job_counts_the_indexes_that_are_not_listed():
+    listed = counted(job("Failed", spec=indexed(EXPECTED + 8))).expected.values()
+    assert sum(each.failure.lost for each in listed) == EXPECTED + 8

@@ -167,6 +167,18 @@ def test_a_pod_arrives_when_it_ends_once_for_each_index(local: Local, k: Konduct
     assert k.barrier("c").status().arrived == 0
 
 
+@pytest.mark.extended
+def test_a_pod_arrives_when_its_main_container_has_succeeded(local: Local) -> None:
+    task = annotated(bare_pod("task", "true"), arrive_barrier="b", main_container="main")
+    (main,) = task["spec"]["containers"]
+    main["name"] = "main"
+    task["spec"]["containers"].append(
+        main | {"name": "helper", "command": ["koncli", "barrier", "wait", "b"], "args": []}
+    )
+    result = local.run(konductor("Barrier", "b", expected=1), task)
+    assert result.code == 0, result
+
+
 def test_a_scheduling_gate_holds_a_pod_back_until_its_barrier_opens(local: Local) -> None:
     gated = annotated(job("later", "echo began"), wait_barrier="b", wait_mode="schedule")
     opener = job("opener", "sleep 0.5; echo opens; koncli barrier arrive b")
