@@ -16,7 +16,9 @@ all. A missing redis-server skips the test at home, and fails it where CI=true (
 
 from __future__ import annotations
 
+import asyncio
 import gc
+import inspect
 import os
 import signal
 import tempfile
@@ -31,7 +33,7 @@ import pytest
 from konductor_core.flows import latches
 from konductor_core.values import durations
 from tests.support import needs, tiers, topologies
-from tests.support.clocks import SteppedClock
+from tests.support.clocks import SkippingLoop, SteppedClock
 from tests.support.clusters import ClusterSet
 from tests.support.servers import KINDS, Kind, Server, version
 
@@ -74,6 +76,18 @@ def pytest_configure() -> None:
             signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
+    """Run a coroutine function in an event loop of its own: with the marker `skipping_loop`, a `SkippingLoop`."""
+    if not inspect.iscoroutinefunction(pyfuncitem.obj):
+        return None
+    arguments = {name: pyfuncitem.funcargs[name] for name in pyfuncitem._fixtureinfo.argnames}
+    new_loop = SkippingLoop if pyfuncitem.get_closest_marker("skipping_loop") else None
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        runner.run(pyfuncitem.obj(**arguments))
+    return True
+
+
 def pytest_report_header() -> list[str]:
     """Say which servers the tests run against."""
     lines = [f"deployment: {topologies.NAME}"]
@@ -114,9 +128,11 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int | None:
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Iterator[None]:
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatus: int) -> Iterator[None]:
     """Say in one line at the end which tests were skipped, and what would bring what they need."""
     yield
+    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and (tier := terminalreporter.config.getoption("tier")):
+        terminalreporter.write_line(f"no test of the {tier} tier was selected: make test-all runs both tiers")
     if skipped := terminalreporter.stats.get("skipped"):
         terminalreporter.write_line(needs.summary(report.longrepr[2] for report in skipped))
 

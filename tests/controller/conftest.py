@@ -1,26 +1,10 @@
-"""Tests of the controller. Each coroutine function has an event loop of its own, so that no task outlives its test."""
+"""Tests of the controller."""
 
 from __future__ import annotations
 
-import asyncio
-import inspect
 import os
 
 import pytest
-
-from tests.support.clocks import SkippingLoop
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
-    """Run a test that is a coroutine function. The marker `skipping_loop` gives it a `SkippingLoop`."""
-    if not inspect.iscoroutinefunction(pyfuncitem.obj):
-        return None
-    arguments = {name: pyfuncitem.funcargs[name] for name in pyfuncitem._fixtureinfo.argnames}
-    new_loop = SkippingLoop if pyfuncitem.get_closest_marker("skipping_loop") else None
-    with asyncio.Runner(loop_factory=new_loop) as runner:
-        runner.run(pyfuncitem.obj(**arguments))
-    return True
 
 
 @pytest.fixture(autouse=True)

@@ -96,7 +96,7 @@ def test_the_client_of_a_cluster_reaches_every_node(cluster):
 
 
 def test_waits_take_nothing_from_the_pool_and_closing_leaves_the_client_as_it_was(any_server):
-    pool = redis.BlockingConnectionPool.from_url(any_server.url, max_connections=1, timeout=0.1, socket_timeout=0.5)
+    pool = redis.BlockingConnectionPool.from_url(any_server.url, max_connections=1, timeout=0.1)
     with redis.Redis.from_pool(pool) as client:
         own, arguments = client.client_id(), dict(pool.connection_kwargs)
         with Konductor(client) as k, ThreadPoolExecutor(120) as threads:

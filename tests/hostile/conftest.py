@@ -1,7 +1,7 @@
-"""Coroutine functions are run as those of tests/controller."""
+"""These tests share the environment of tests/controller."""
 
 from __future__ import annotations
 
-from tests.controller.conftest import _no_pod, pytest_pyfunc_call
+from tests.controller.conftest import _no_pod
 
-__all__ = ["_no_pod", "pytest_pyfunc_call"]
+__all__ = ["_no_pod"]

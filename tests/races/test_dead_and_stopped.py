@@ -155,9 +155,8 @@ def test_a_holder_stopped_past_its_ttl_notices_the_loss_when_it_goes_on(place: P
     place.k.semaphore("one").define(permits=1)
     stopped = place.crew.start()
     before = stopped.ask("acquire", "held", name="one", holder="stopped", ttl="600ms", renew=True)
-    heir = waiter(place, "one", "heir")
     stopped.stop()
-    after = heir.hear("held")
+    after = place.crew.start().ask("acquire", "held", name="one", holder="heir", ttl="1h")
     stopped.go_on()
     assert stopped.hear("lost")["token"] == before["token"] < after["token"]
     state = stopped.ask("state", "state")

@@ -65,18 +65,19 @@ def test_one_serves_and_the_next_one_takes_over_at_once(k: Konductor) -> None:
     assert (status.phase, status.transitions, status.waiting) == ("Available", 1, 0)
 
 
-def test_a_leader_whose_lease_was_taken_away_stands_again(k: Konductor) -> None:
+def test_a_leader_whose_lease_was_taken_away_stands_again(k: Konductor, clock) -> None:
     tokens: list[int] = []
 
     def serve(lease: Lease) -> str:
         tokens.append(lease.token)
         if len(tokens) == 1:
             k.lease("leader").force_release(lease.holder)
+            clock.advance(1800)  # the next renewal is due
             assert lease.lost.wait(PATIENCE)
             return "of no use to anybody"
         return "served"
 
-    assert k.lease("leader").lead(serve, ttl="600ms") == "served"
+    assert k.lease("leader").lead(serve, ttl="1h") == "served"
     assert tokens[0] < tokens[1]
 
 
@@ -107,13 +108,14 @@ def test_a_leader_that_is_cut_off_stops_before_anybody_else_can_lead(any_server:
         assert mine.lease("leader").lead(serve, ttl="3s") == "again"
 
 
-def test_a_task_that_leads_is_cancelled_when_the_lease_is_lost(any_server: Server, k: Konductor) -> None:
+def test_a_task_that_leads_is_cancelled_when_the_lease_is_lost(any_server: Server, k: Konductor, clock) -> None:
     cancelled: list[int] = []
 
     async def serve(lease: AsyncLease) -> str:
         if cancelled:
             return "served"
         k.lease("leader").force_release(lease.holder)
+        clock.advance(1800)  # the next renewal is due
         try:
             await asyncio.sleep(PATIENCE)
         except asyncio.CancelledError:
@@ -123,7 +125,7 @@ def test_a_task_that_leads_is_cancelled_when_the_lease_is_lost(any_server: Serve
 
     async def work() -> None:
         async with AsyncKonductor(any_server.url, namespace="races") as konductor:
-            assert await konductor.lease("leader").lead(serve, ttl="600ms") == "served"
+            assert await konductor.lease("leader").lead(serve, ttl="1h") == "served"
             assert (await konductor.lease("leader").status()).phase == "Available"
 
     asyncio.run(work())

@@ -33,7 +33,7 @@ class Line:
         self.client = client
         self.direct = direct
         self.loss = loss
-        self.k = Konductor(f"{proxy.url}?socket_timeout=0.3", namespace="races")
+        self.k = Konductor(proxy.url if loss == "cut" else f"{proxy.url}?socket_timeout=0.3", namespace="races")
 
     def lose(self, operation: str) -> None:
         """Lose the next reply of a function, once it was executed."""

@@ -8,10 +8,10 @@ import zipfile
 import pytest
 
 from tests.cli.running import ROOT
-from tests.controller.conftest import _no_pod, pytest_pyfunc_call
+from tests.controller.conftest import _no_pod
 from tests.support import needs
 
-__all__ = ["_no_pod", "pytest_pyfunc_call"]
+__all__ = ["_no_pod"]
 
 FIRST, SECOND, THIRD = "1be131b", "76ed8dc", "83b5bbe"
 """The releases without a tag. The first sends scripts, the second has keys and windows, the third participants."""

@@ -9,8 +9,9 @@ import pytest
 
 from konductor_core import Konductor
 from konductor_core.errors import BarrierFailed, Impossible, LeaseLost, Replaced, WaitTimeout
+from konductor_core.values.durations import HOUR
 from tests.scripts.bench import NAMESPACE
-from tests.support.clocks import SteppedClock
+from tests.support.clocks import AgeingClock, SteppedClock
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -55,11 +56,12 @@ def test_an_expiry_wakes_the_head(real: Bench, pool: ThreadPoolExecutor) -> None
 
 
 def test_a_twin_goes_with_its_lease_and_nobody_running(real: Bench) -> None:
-    real.semaphore(1).acquire(timeout=0, ttl="150ms", holder="a")
+    real.semaphore(1).acquire(timeout=0, ttl="1h", holder="a")
     twin = f"{real.keys().meta}:lease:a"
     assert real.client.exists(twin)
-    until(lambda: not real.client.exists(twin), "the twin has ended")
-    until(lambda: real.k.semaphore("x").status().in_use == 0, "the permit is free")
+    AgeingClock(real.client).advance(HOUR + 1)
+    assert not real.client.exists(twin)
+    assert real.k.semaphore("x").status().in_use == 0
 
 
 @pytest.mark.parametrize("change", ["grow", "reset", "force-release", "made anew"])

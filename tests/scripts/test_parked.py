@@ -14,6 +14,7 @@ from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT, PARKED_TTL,
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
 from tests.scripts.bench import NAMESPACE, Request
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from konductor_core.flows.parked import Standing
@@ -108,13 +109,9 @@ def test_the_controller_hears_of_a_grant(bench: Bench) -> None:
     (pod,) = park(bench, "a")
     listener = bench.client.pubsub(ignore_subscribe_messages=True)
     listener.subscribe(layout.nudge(NAMESPACE))
-    while listener.get_message(timeout=0.05):
-        pass
+    assert listener.parse_response()[0] == "subscribe"
     bench.k.semaphore("x").release("other")
-    heard = []
-    while message := listener.get_message(timeout=0.2):
-        heard.append(message["data"])
-    assert "pod/uid-a" in heard
+    until(lambda: (listener.get_message() or {}).get("data") == "pod/uid-a", "the controller is told")
     assert pod.standing.state == Code.GRANTED
 
 

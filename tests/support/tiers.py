@@ -19,7 +19,7 @@ __all__ = ["SERVERS", "TIERS", "extended", "is_extended_module", "select"]
 TIERS: Final = ("quick", "extended")
 EXTENDED_FIXTURES: Final = frozenset({"chromium", "past", "redis_server"})
 """A test that uses the browser, an earlier release or the second server is extended without a marker."""
-_MARKS_MODULE: Final = re.compile(r"^pytestmark = .*\bpytest\.mark\.extended\b(?!\()", re.MULTILINE)
+_MARKS_MODULE: Final = re.compile(r"^pytestmark = (?:.|\n )*\bpytest\.mark\.extended\b(?!\()", re.MULTILINE)
 
 
 def extended(*values: Any, **options: Any) -> Any:
@@ -47,6 +47,8 @@ def select(config: pytest.Config, items: list[pytest.Item]) -> None:
         is_extended = not EXTENDED_FIXTURES.isdisjoint(getattr(item, "fixturenames", ())) or any(
             quick_cases[test] >= marker.kwargs.get("after", 0) for marker in item.iter_markers("extended")
         )
+        if any(marker.args for marker in item.iter_markers("extended")):
+            raise pytest.UsageError(f"{test}: write @pytest.mark.extended(after=N)")
         quick_cases[test] += not is_extended
         by_tier["extended" if is_extended else "quick"].append(item)
     items[:] = by_tier.pop(wanted)

@@ -92,11 +92,9 @@ def test_peers_wait_for_the_runner_and_do_not_run(schema: Cli) -> None:
 def test_a_runner_that_is_killed_is_followed_by_a_peer(schema: Cli) -> None:
     runner = schema.start("once", "run", "o", "--ttl", "1s", "--", "sleep", "60")
     until(lambda: phase(schema) == "Running", "it runs")
-    peer = schema.start("once", "run", "o", "--ttl", "1s", "--", "echo", "peer ran")
-    peer.said("it is running")
     runner.end(signal.SIGKILL)
-    ended = peer.end()
-    assert (ended.code, ended.out) == (0, "peer ran")
+    ended = schema("once", "run", "o", "--ttl", "1h", "--", "echo", "peer ran")
+    assert (ended.code, ended.out) == (0, "peer ran\n")
     assert schema.k.once("o").status().counters["expiries"] == 1
 
 

@@ -178,7 +178,7 @@ async def test_a_pod_that_fits_nowhere_gives_its_permits_back(
         await gated(stage, "q")
         await eventually(lambda: not is_gated(stage, "q"), "the next pod is scheduled", 30)
         assert await holders(stage) == ["q"]
-        await eventually(lambda: stage.api.events("q"), "the next pod has an Event, too", 30)
+        await eventually(lambda: "NotScheduled" in {each["reason"] for each in stage.api.events("q")}, "it is told", 30)
         texts = {each["reason"]: each["message"] for name in "pq" for each in stage.api.events(name)}
         returned = "was not scheduled within 1s: semaphore/s went to others; it queues when it starts"
         assert texts["PermitsReturned"] == returned
