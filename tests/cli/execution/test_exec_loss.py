@@ -193,10 +193,10 @@ def test_a_stopped_command_is_killed_without_running_again(s: Cli, own: Server) 
 
 
 def test_a_loss_that_is_noticed_only_at_the_release_is_reported(s: Cli) -> None:
-    s.k.semaphore("s").define(1, ttl="1m")
-    running, log, pids = hold(s)
+    s.k.semaphore("s").define(1, ttl="1h")
+    running, _, pids = hold(s)
     s.k.semaphore("s").force_release(s.k.semaphore("s").status().holders[0].holder)
-    assert alive(log)
+    assert not gone(pids[0])
     os.kill(pids[0], signal.SIGTERM)
     ended = running.end()
     assert (ended.code, ended.err.splitlines()[0]) == (
