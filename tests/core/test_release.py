@@ -64,6 +64,7 @@ def release(clone: Path, version: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=clone, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.timeout(600)  # it generates all files twice, so the usual limit would measure the machine
 def test_a_release_has_its_version_everywhere_a_dated_changelog_and_a_tag_with_the_changes(clone: Path) -> None:
     done = release(clone, "7.8.9")
     assert done.returncode == 0, done.stderr
