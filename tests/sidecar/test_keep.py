@@ -380,7 +380,7 @@ def test_it_shows_that_it_runs_until_it_stops(pod, options):
 @pytest.mark.parametrize("options", [(), ("--api", "--no-loopback")])
 def test_in_a_pod_that_was_deleted_by_force_it_leaves_the_release_to_the_controller(pod, options):
     """The kubelet stops it together with the app."""
-    acquired(pod)
+    acquired(pod, "1h")
     keeper, run, namespace = pod.keep(*options), pod.k.driver.run, pod.k.namespace
     until(lambda: run(presence.lives_for(namespace, UID)) > 0, "it shows itself")
     run(presence.note_gone(namespace, UID))
