@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.models import BarrierStatus, WaitGroupStatus
 from konductor_core.values.durations import SECOND
+from konductor_core.work.jobs import size_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -72,12 +73,10 @@ class JobArrivals:
             return False
         if job.deleted_ms is not None:
             return any(arrival.at_ms > job.deleted_ms for arrival in arrivals)
-        if (
-            job.exists
-            and job.arrive_on == "success"
-            and all(arrival.at_ms > job.created_ms + SECOND for arrival in arrivals)
-        ):
-            return True  # Kubernetes has the creation in whole seconds
+        latest_creation_ms = job.created_ms + SECOND  # Kubernetes rounds it down to whole seconds
+        is_since_creation = all(arrival.at_ms > latest_creation_ms for arrival in arrivals)
+        if job.exists and job.arrive_on == "success" and is_since_creation:
+            return True
         if any(job.arrival_ids(None).values()):  # all attempts look the same
             return False
         own_names = {job.name, *(f"{job.name}-{index}" for index in job.indexes)}
@@ -112,6 +111,5 @@ class JobArrivals:
             [arrival for arrival in arrivals if _is_pod_of(arrival, self._job.name)]
             for arrivals in self._arrivals.values()
         ]
-        size = self._job.spec.get("completions") or self._job.spec.get("parallelism") or 1
-        is_complete = all(len(pool) >= size for pool in pools)
+        is_complete = all(len(pool) >= size_of(self._job.spec) for pool in pools)
         return [arrival for pool in pools for arrival in pool] if is_complete else []

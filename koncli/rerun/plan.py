@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
@@ -11,7 +10,7 @@ from koncli.rerun.victims import failed_in_wait
 from konductor_core.errors import Denied
 from konductor_core.explain.graph import failures, unmet
 from konductor_core.models import GateStatus
-from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.identity import ObjectRef
 from konductor_core.work.jobs import ranges_text
 from konductor_core.work.schedules import SCHEDULED
 
@@ -46,7 +45,10 @@ class Namespace(Protocol):
 
 @dataclass(slots=True)
 class Start:
-    """A Job to start, and the indexes that it need not repeat. `note` says why it repeats others."""
+    """A Job to start, and the indexes that it need not repeat. `note` says why it repeats others.
+
+    A Job that `is_victim` was not chosen by the caller: it has failed in its wait for one that was.
+    """
 
     job: PipelineJob
     kept_indexes: set[int]
@@ -174,10 +176,8 @@ def _note_failures(plan: Plan, statuses: Iterable[Status], jobs: Mapping[str, Pi
             if (job := jobs.get(failure.job)) is None:
                 plan.left.setdefault(failure.job, "has failed too, and needs a rerun of its own")
             elif job.outcome == "Complete":
-                again = "delete it and repeat this command" if job.cron_job else "kubectl replace --force its manifest"
-                verb = "arrive" if status.kind is Kind.BARRIER else "done"
-                arrive = shlex.join(["koncli", status.kind.lower(), verb, status.ref.target, failure.id])
-                plan.left[job.name] = f"is complete without its arrival: {again}, or if its work is done: {arrive}"
+                again = "delete it and repeat this command" if job.cron_job else "create it anew from its manifest"
+                plan.left[job.name] = f"is complete without its arrival at {status.ref.id}: to run it again, {again}"
 
 
 def _respect_forbid(namespace: Namespace, plan: Plan) -> None:

@@ -208,13 +208,13 @@ def test_work_that_has_arrived_does_not_start_again_when_its_job_is_gone():
 
 @pytest.mark.parametrize(
     "cron_job, again",
-    [(None, "kubectl replace --force its manifest"), (cron_job_of(), "delete it and repeat this command")],
+    [(None, "create it anew from its manifest"), (cron_job_of(), "delete it and repeat this command")],
 )
 def test_a_complete_job_that_is_reported_as_failed_is_left_with_a_remedy(cron_job, again):
     complete = job_of("j", spec_of(arrive_barrier="a"), "Complete", cron_job=cron_job)
     plan = Namespace(complete, barrier("a", failures=[failure_of(job="j")])).plan("j")
-    remedy = f"{again}, or if its work is done: koncli barrier arrive a j"
-    assert (plan.start, plan.left) == ([], {"j": f"is complete without its arrival: {remedy}"})
+    remedy = f"to run it again, {again}"
+    assert (plan.start, plan.left) == ([], {"j": f"is complete without its arrival at barrier/a: {remedy}"})
 
 
 def test_the_plan_says_why_it_starts_a_job_that_was_not_named():
