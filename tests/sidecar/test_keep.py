@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from koncli.terminated import TerminatedError
 from konductor_core.flows import presence
 from konductor_core.pods.annotations import RUN_DIRECTORY
 from konductor_core.values.durations import HOUR
@@ -295,6 +296,28 @@ def test_leases_that_end_together_leave_a_whole_file_to_the_next_keeper(pod: Pod
 
     with ThreadPoolExecutor(threads) as pool:
         list(pool.map(save, range(threads)))
+
+
+@pytest.mark.parametrize("during", ["adopt", "save", "message"])
+def test_a_keeper_that_is_stopped_while_it_resumes_a_lease_gives_it_back(pod, during):
+    acquired(pod, "1h")
+    volume = Volume(str(pod.volume))
+    volume.write_grants([grant._replace(lost=True) for grant in volume.read_grants()])
+    ledger = Ledger(pod.k, volume, UID, lambda *_: None, lambda: None)
+    ledger.adopt_all(queues=True)
+
+    def stop(frame, event, _):
+        if event == "call" and frame.f_code.co_name == during:
+            raise TerminatedError(signal.SIGTERM)
+
+    sys.setprofile(stop)
+    try:
+        with pytest.raises(TerminatedError):
+            ledger.check()
+    finally:
+        sys.setprofile(None)
+    ledger.stop(PATIENCE)
+    assert not is_held(pod)
 
 
 def test_without_a_further_thread_the_keeper_gives_everything_back(pod: Pod) -> None:

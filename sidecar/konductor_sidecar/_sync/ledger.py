@@ -270,13 +270,13 @@ class Ledger:
         else:
             with suppress(OSError):
                 self.volume.show_state(grant, HELD)
-        message(f"{grant.object}: the lease of {grant.holder} has outlasted the outage, and is kept again")
-        self._unreported.remove((grant, reason))
-        self.entries = [
-            each for each in self.entries if (each.grant.object, each.grant.token) != (grant.object, grant.token)
-        ]
+        ended = [each for each in self.entries if (each.grant.object, each.grant.token) == (grant.object, grant.token)]
+        # In this order, a signal that stops the keeper at any line finds the lease in one of the two lists.
         self._keep(grant._replace(lost=False), renewed.expires_in)
+        self._unreported.remove((grant, reason))
+        self.entries = [each for each in self.entries if each not in ended]
         self.save()
+        message(f"{grant.object}: the lease of {grant.holder} has outlasted the outage, and is kept again")
         return True
 
     def _report(self, grant: Grant, reason: str) -> None:
