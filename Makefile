@@ -7,7 +7,7 @@ SHELL := /bin/sh
 unexport PYTHONDONTWRITEBYTECODE
 # How often `make faults` runs the fault suite, each time with another seed.
 RUNS ?= 1
-.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures lint tools verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest test-hiredis faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -65,6 +65,10 @@ test-fast: $(VENV)/.all ## run the tests that start no servers, in less than hal
 test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-py that Konductor allows
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest redis==$(OLDEST_REDIS)
 	PYTHONPATH=$(abspath $(VENV))/oldest $(PYTEST) -m connections $(PYTEST_ARGS)
+
+test-hiredis: $(VENV)/.all ## run the quick tests of connections with hiredis, which redis-py uses if it is installed
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/hiredis hiredis
+	PYTHONPATH=$(abspath $(VENV))/hiredis $(PYTEST) --tier quick -m connections $(PYTEST_ARGS)
 
 coverage: $(VENV)/.all ## measure the branches that `make test` and `make test-all` cover, in all of their processes
 	$(BIN)/python -m tools.branches $(PYTEST) $(PYTEST_ARGS)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from konductor_core.drivers import browsing
 from konductor_core.handles._sync import client
 from konductor_core.storage import keys
 
@@ -19,11 +20,12 @@ class Konductor(client.Konductor):
     """Access to the objects of one namespace. Threads may share it.
 
     It connects when it is first used. Close it, or use it as a context manager. In place of a `url` it takes a client
-    of redis-py or fakeredis, and opens connections like that client's; it never changes or closes the client.
+    of redis-py, valkey-py or fakeredis, and opens connections like that client's; it never uses or closes the client.
 
     An argument that is not given comes from `KONDUCTOR_*` variables, then from the config file, then from the pod.
     Without a `holder`, each lease gets a holder of its own. `credential_provider` is one as redis-py has them:
-    each new connection asks it for user name and password. Raises `InvalidInput`.
+    each new connection asks it for user name and password. `call_timeout` limits each call to Redis, with its
+    retries. Raises `InvalidInput`.
     """
 
     def nudges(self, interval: float = 1.0) -> Generator[tuple[Kind, str] | None]:
@@ -32,4 +34,4 @@ class Konductor(client.Konductor):
         It also yields None once it listens, and after each reconnect: changes may have been missed. Closing the
         generator releases its connection.
         """
-        return self.driver.listen(keys.nudge(self.namespace), interval)
+        return browsing.nudges(self.driver, keys.nudge(self.namespace), interval)

@@ -38,6 +38,8 @@ MOVED: Final = {
     "config": "settings.config",
     "coordination": "pods.coordination",
     "documents": "models.documents",
+    "drivers.aio": "drivers._async.driver",
+    "drivers.sync": "drivers._sync.driver",
     "durations": "values.durations",
     "explaining": "explain",
     "explaining.chain": "explain.chain",

@@ -252,10 +252,13 @@ class KeyNeeded(InvalidInput):
 
 def quoted(value: object) -> str:
     """Return `value` as a message shows it: on one line, in quotes if it is text, cut at 60 characters."""
-    try:
-        text = repr(value[: _SHOWN * 2] if isinstance(value, str) else value)
-    except ValueError:  # an integer of more digits than Python turns into text
-        return f"a huge {type(value).__name__}"
+    if isinstance(value, str):
+        text = repr(value[: _SHOWN * 2])
+    else:
+        try:
+            text = repr(value)
+        except ValueError:  # an integer of more digits than Python turns into text
+            return f"a huge {type(value).__name__}"
     if len(text) <= _SHOWN:
         return text
     return text[: _SHOWN - 1] + "…"

@@ -1,9 +1,10 @@
 -- Takes back the arrival of one that came to meet the others, and has left: a caller that gave up before the barrier
 -- opened, or with `pod` a worker of a gang. Without that worker, an open barrier waits again.
 -- KEY: object
--- ARGV: arrival name attempt pool pod
+-- ARGV: arrival name attempt pool pod request
 -- REPLY: code next_change_ms
--- GUARANTEE: the arrival of a pod that has replaced this one stays; a retry changes nothing.
+-- GUARANTEE: the arrival of a pod that has replaced this one stays; a retry changes nothing; the arrival of
+-- `request` does not count if it is still on its way.
 
 --@import barrier: BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target
 --@import journal: record
@@ -12,6 +13,7 @@
 --@import latch_lifecycle: latch_for
 --@import notes: notes
 --@import participants: participants
+--@import retries: memory_key
 
 local function withdraw(object, who)
   local was_counted = call('ZREM', object.arrivals, who.id) == 1
@@ -42,6 +44,9 @@ operation('barrier_withdraw', FREES, function()
     or pod == '' and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
   if is_present then
     withdraw(object, who)
+  end
+  if (ARGV[6] or '') ~= '' then
+    try('SET', memory_key(object, ARGV[6]), ABSENT .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
   end
   finish(object)
   return {is_present and LEFT or UNCHANGED, until_moment(deadline(object))}

@@ -27,6 +27,18 @@
 --@import shares: shares
 --@import turns: serve
 
+-- Opens the objects of a request, and creates the keys among them.
+local function open_items(asked)
+  for i, item in ipairs(asked.items) do
+    if OBJECTS[item.id] then
+      error('KONDUCTOR ' .. item.id .. ' is named twice')
+    end
+    item.object = i == 1 and object_of_key() or object_named(item.id)
+    keys.follow(item.object, MAKES, lifecycle)
+    item.id = item.object.id
+  end
+end
+
 -- Returns the request as its arguments describe it, with the objects opened.
 local function read_arguments()
   check_count((#ARGV - 7) / 2)
@@ -38,13 +50,18 @@ local function read_arguments()
   for i = 11, #ARGV, 2 do
     asked.items[#asked.items + 1] = {id = ARGV[i - 1], permits = whole(i, 'permits', 1)}
   end
-  for i, item in ipairs(asked.items) do
-    if OBJECTS[item.id] then
-      error('KONDUCTOR ' .. item.id .. ' is named twice')
+  if #asked.items == 1 then
+    open_items(asked)
+  else
+    local is_open, refusal = pcall(open_items, asked)
+    if not is_open then
+      for i = 1, #OBJECTS do
+        if OBJECTS[i].changed then
+          conclude(OBJECTS[i]) -- a key that was created before the refusal gets its TTL
+        end
+      end
+      error(refusal, 0)
     end
-    item.object = i == 1 and object_of_key() or object_named(item.id)
-    keys.follow(item.object, MAKES, lifecycle)
-    item.id = item.object.id
   end
   use_reservation(asked)
   return asked

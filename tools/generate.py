@@ -3,7 +3,7 @@
     docs/cli.md    every command of koncli, its arguments and options
     docs/annotations.md    every annotation, from where it is declared
     konductor_core/storage/library.py    the library of Redis Functions
-    …/_sync/       the handles and the keeper's ledger for threads; see tools/unasync.py
+    …/_sync/       the drivers, the handles and the keeper's ledger for threads; see tools/unasync.py
     deploy/        custom resource definitions, and all manifests for kubectl apply -k; see tools/deploy.py
     tests/releases/surface.txt    gets the new entries of the public surface; see tools/surface/
 
@@ -23,6 +23,7 @@ OWNED: Final = (
     "deploy/base",
     "deploy/crds",
     "deploy/chart/files/crds",
+    "konductor_core/drivers/_sync",
     "konductor_core/handles/_sync",
     "sidecar/konductor_sidecar/_sync",
 )

@@ -1,4 +1,4 @@
-"""Make the handles and the ledger for threads from those for asyncio, by replacing words."""
+"""Make the drivers, the handles and the ledger for threads from those for asyncio, by replacing words."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ __all__ = ["FOLDERS", "sync_modules"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 FOLDERS: Final = {
+    "konductor_core/drivers/_async": "konductor_core/drivers/_sync",
     "konductor_core/handles/_async": "konductor_core/handles/_sync",
     "sidecar/konductor_sidecar/_async": "sidecar/konductor_sidecar/_sync",
 }
@@ -20,7 +21,8 @@ FOLDERS: Final = {
 WORDS: Final = (
     (r"\b_async\b", "_sync"),
     (r"\.async_(?=lease|limits)", "."),
-    (r"drivers\.aio", "drivers.sync"),
+    (r"drivers\.tasks", "drivers.threads"),
+    (r"\bASYNCIO\b", "THREADS"),
     (r"konductor_core\.aio", "konductor_core.client"),
     (r"\bAsync(?=[A-Z])", ""),
     (r"\ban `async (?=with)", "a `"),

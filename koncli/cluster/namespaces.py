@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from konductor_core.client import Konductor
+from konductor_core.drivers.browsing import scan
 from konductor_core.errors import InvalidInput
 from konductor_core.storage import keys
 from konductor_core.values.names import check_namespace
@@ -25,7 +26,7 @@ def list_namespaces(cluster: Cluster | None, settings: Settings) -> list[str] | 
     if cluster:
         return cluster.namespaces()
     with Konductor(settings=settings) as client:
-        names = client.driver.scan(keys.index("*"))
+        names = scan(client.driver, keys.index("*"))
     found = set()
     for name in names or ():
         with suppress(InvalidInput, ValueError):  # a key of another program

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.doctor.findings import Finding, bad, doubtful, good, hidden
 from koncli.doctor.probe import ASK_AN_ADMINISTRATOR
-from konductor_core.drivers.connect import wait_ms
 from konductor_core.drivers.eviction import eviction
 
 if TYPE_CHECKING:
@@ -88,7 +87,7 @@ def _acknowledged(probe: Probe, wanted: int) -> Finding:
     """Count the replicas by a write, for a user without INFO."""
     probe.ask("SET", probe.key, 1, "PX", 1000)
     probe.ask("UNLINK", probe.key)
-    count = int(probe.ask("WAIT", wanted, wait_ms(probe.server().pool.options)))
+    count = int(probe.ask("WAIT", wanted, probe.server().pool.options.wait_ms))
     message = f"{count} have acknowledged a write; KONDUCTOR_MIN_REPLICAS is {wanted}"
     if count < wanted:
         return bad(f"{message}: nothing is granted", _FEW)

@@ -14,7 +14,7 @@ from konductor_core.storage import keys
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor
-    from konductor_core.drivers.server import Server
+    from konductor_core.drivers._sync.server import Server
     from konductor_core.errors import KonductorError
     from konductor_core.flows.steps import Call
 
@@ -67,7 +67,7 @@ class Probe:
         """Send a command, or run a script as the drivers do, and return the reply."""
         server = self.server()
         try:
-            return server.perform(step, 0).reply
+            return server.perform(step).reply
         except ResponseError as error:
             raise RefusedError(error, self.failure(error)) from None
         except (RedisError, OSError) as error:

@@ -7,6 +7,7 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from redis.exceptions import NoPermissionError, RedisError
+from redis.exceptions import TimeoutError as RedisTimeoutError
 
 from koncli.doctor.findings import Finding, bad, doubtful, good, hidden
 from koncli.doctor.probe import ASK_AN_ADMINISTRATOR, RefusedError
@@ -19,7 +20,7 @@ from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
-    from konductor_core.drivers.connection import Connection
+    from konductor_core.drivers.threads.connection import Connection
 
 TRIED: Final = (
     *("unlink K", "set K 1 PX 60000", "incr K", "get K", "type K", "persist K", "pexpireat K 9999999999999"),
@@ -126,7 +127,7 @@ def _heard(probe: Probe, connection: Connection) -> Finding:
     try:
         while connection.read(MESSAGE_TIMEOUT)[1] != probe.channel:
             pass
-    except TimeoutError:
+    except RedisTimeoutError:
         return bad("a published message did not arrive", "connect without a proxy, if there is one")
     return good("a published message has arrived")
 

@@ -13,7 +13,7 @@ from koncli.doctor.probe import ASK_AN_ADMINISTRATOR, RefusedError
 
 if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
-    from konductor_core.drivers.sentinels import Sentinels
+    from konductor_core.drivers._sync.sentinels import Sentinels
 
 PINGS: Final = 5
 SLOW_MS: Final = 50.0

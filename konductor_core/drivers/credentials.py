@@ -10,6 +10,7 @@ from redis import credentials
 from redis.exceptions import AuthenticationError
 
 from konductor_core.errors import KonductorError
+from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -81,6 +82,7 @@ Credentials: TypeAlias = _FromSettings | _Provided
 
 
 def _failed(error: Exception) -> AuthenticationError:
+    reraise_interruption(error)
     return AuthenticationError(f"{PROVIDER_FAILED}{type(error).__name__}: {error}")
 
 

@@ -1,49 +1,49 @@
-"""Translate the errors of connections and servers into those with a remedy, and decide which commands are retried.
+"""Translate the errors of connections and servers into those with a remedy, and classify them.
 
-Only this module knows the error texts of servers, redis-py and OpenSSL. Scripts are idempotent, so retries are safe.
+Only this module knows the error texts of servers, redis-py and OpenSSL.
 """
 
 from __future__ import annotations
 
-import random
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from redis import exceptions
-from redis.asyncio.sentinel import MasterNotFoundError as AsyncMasterNotFoundError
 from redis.exceptions import AuthenticationError, InvalidResponse, MovedError, NoPermissionError, RedisError
-from redis.sentinel import MasterNotFoundError
 
 from konductor_core.drivers.credentials import PROVIDER_FAILED
 from konductor_core.errors import Denied, InvalidInput, KeyNeeded, KonductorError, NotShared, Unavailable, Unreadable
 from konductor_core.storage.library import NAME
-from konductor_core.values.clock import boottime
 from konductor_core.values.guests import SHARED_WITH, USER_PREFIX
 from konductor_core.values.identity import Kind
+from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
     from konductor_core.settings.redis_url import RedisUrl
 
 __all__ = [
     "CLOSED",
-    "Attempts",
+    "IO_ERRORS",
+    "NoMasterError",
     "TooLongError",
     "UnacknowledgedError",
-    "for_existing",
+    "for_client",
     "is_demoted",
     "is_full",
     "is_lost",
     "is_moving",
+    "is_transient",
     "is_unsupported",
     "lacks_functions",
+    "no_answer",
     "normalized",
     "translate",
 ]
 
 CLOSED: Final = "closed by this process"
 """The text of errors that a closed client raises."""
-
-
+IO_ERRORS: Final = (RedisError, OSError, ValueError, IndexError)
+"""What redis-py's connections raise; the last in place of an `OSError` without arguments."""
 KEYS_LIMIT: Final = 10_000
 """The limit for keys of one object that are not forgotten yet. `lua/lib/keys.lua` has the same."""
 
@@ -56,28 +56,45 @@ class UnacknowledgedError(exceptions.ResponseError):
     """The master has run a call, but too few replicas have acknowledged it."""
 
 
-def normalized(error: Exception, server: tuple[str, int] | str, *, is_new: bool = False) -> Exception:
+class NoMasterError(exceptions.ConnectionError):
+    """No Sentinel has named a master. `problems` are the errors of those that could not be asked."""
+
+    def __init__(self, problems: list[RedisError]) -> None:
+        super().__init__(f"no master: {'; '.join(map(str, problems))}")
+        self.problems = problems
+
+
+def no_answer() -> RedisError:
+    """Return the error for a deadline that has passed."""
+    return exceptions.TimeoutError("timed out")
+
+
+def normalized(error: Exception, server: tuple[str, int] | str | None, *, is_new: bool = False) -> RedisError:
     """Return an error of a connection in the same form for all versions of redis-py, with the `server` as attribute.
 
-    The error of a socket is an `OSError` again, and that of a silent server a `TimeoutError`. A full server
-    closes a Unix socket before the first command is sent, while it `is_new`; redis-py does not read its reason then.
+    Raises a signal handler's exception that looks like such an error, or that redis-py has turned into one. A full
+    server closes a Unix socket before the first command is sent, while it `is_new`; redis-py does not read its reason.
     """
+    reraise_interruption(error)
     text, cause = str(error), error.__context__
-    if isinstance(error, exceptions.TimeoutError):
-        error = TimeoutError("timed out")
-    elif isinstance(error, ValueError):
-        error = InvalidResponse(f"no reply of Redis: {text}")
-    elif text.startswith("MOVED "):
-        try:
-            error = MovedError(text.removeprefix("MOVED "))
-        except ValueError:
-            error = InvalidResponse(f"no reply of Redis: {text}")
-    elif is_lost(error) and isinstance(cause, OSError) and cause.args and repr(cause.args[-1])[1:-1] in repr(text):
+    if is_lost(error) and isinstance(cause, OSError) and cause.args and repr(cause.args[-1])[1:-1] in repr(text):
         error = cause
+    result: RedisError
     if is_new and isinstance(server, str) and isinstance(error, BrokenPipeError | ConnectionResetError):
-        error = exceptions.ConnectionError("max number of clients reached")
-    error.server = server  # type: ignore[attr-defined]
-    return error
+        result = exceptions.ConnectionError("max number of clients reached")
+    elif isinstance(error, TimeoutError | exceptions.TimeoutError):
+        result = no_answer()
+    elif isinstance(error, OSError):
+        result = exceptions.ConnectionError(error.strerror or str(error))
+    elif not isinstance(error, RedisError):
+        result = InvalidResponse(f"no reply of Redis: {text}")
+    elif text.startswith("MOVED "):
+        is_valid = re.fullmatch(r"MOVED \d+ \S*:\d+", text)
+        result = MovedError(text.removeprefix("MOVED ")) if is_valid else InvalidResponse(f"no reply of Redis: {text}")
+    else:
+        result = error
+    result.server = server  # type: ignore[attr-defined]
+    return result
 
 
 class _Kind(NamedTuple):
@@ -259,13 +276,13 @@ def translate(error: Exception, url: RedisUrl, *, managed: bool = False) -> Kond
         comes_soon = managed and (refused or "CERTIFICATE_VERIFY_FAILED" in text)
         return Unavailable(what, hint=kind.hint, passing=kind.passing or comes_soon, forgotten=refused)
     if is_lost(error):
-        return _unreachable(error, getattr(error, "strerror", None) or text, url)
+        return _unreachable(error, text, url)
     if isinstance(error, TooLongError) or "WRONGTYPE" in text:
         return Unreadable(f"Redis at {url.display} holds something else under a key of Konductor: {_short(text)}")
     return KonductorError(f"Redis at {url.display} answered: {_short(text)}")
 
 
-def for_existing(failure: KonductorError, *, is_fake: bool) -> KonductorError:
+def for_client(failure: KonductorError, *, is_fake: bool) -> KonductorError:
     """Return the error with a remedy for an existing client, for which neither the URL nor variables count."""
     if is_fake and re.search(r"(does not know|unknown command) .?(FCALL|FUNCTION)", failure.message, re.IGNORECASE):
         failure.hint = "install fakeredis 2.40 or newer, with its extra lua"
@@ -308,17 +325,16 @@ def _known(error: Exception, text: str, url: RedisUrl) -> _Kind | None:
         return _Kind("speaks TLS on this port", "use rediss:// instead of redis://")
     if text.startswith(PROVIDER_FAILED):
         return _Kind(f"cannot be asked for anything: {text.removeprefix(PROVIDER_FAILED)}")
-    if isinstance(error, MasterNotFoundError | AsyncMasterNotFoundError):
-        return _no_master(text, url)
+    if isinstance(error, NoMasterError):
+        return _no_master(error.problems, url)
     return next((kind for part, kind in _BY_TEXT if part in text), None) or _BY_CODE.get(code)
 
 
-def _no_master(text: str, url: RedisUrl) -> _Kind:
-    """Return the failure of all Sentinels. redis-py lists the errors of those that it could not ask."""
-    problems = text.partition(" : ")[2]
-    if "AuthenticationError" in problems:
+def _no_master(problems: list[RedisError], url: RedisUrl) -> _Kind:
+    """Return the failure of all Sentinels."""
+    if any(isinstance(problem, AuthenticationError) for problem in problems):
         return _Kind("has Sentinels that refuse the password, or the lack of one", "set KONDUCTOR_SENTINEL_PASSWORD")
-    if len(re.findall(r"> - [\w:]+Error", problems)) >= len(url.hosts):
+    if len(problems) >= len(url.hosts):
         return _Kind(
             "has no Sentinel that answers", "are they running there, with TLS if the URL says so?", passing=True
         )
@@ -334,7 +350,7 @@ def _no_master(text: str, url: RedisUrl) -> _Kind:
 
 
 def _unreachable(error: Exception, text: str, url: RedisUrl) -> Unavailable:
-    late = isinstance(error, TimeoutError)
+    late = isinstance(error, TimeoutError | exceptions.TimeoutError)
     reason = "does not answer in time" if late else "cannot be reached"
     hint = "is it running, and is --redis-url or KONDUCTOR_REDIS_URL right?"
     if _node(error, url) and error.server not in url.hosts:  # type: ignore[attr-defined]
@@ -352,7 +368,7 @@ def _short(text: str) -> str:
     return line if len(line) <= 160 else line[:157] + "..."
 
 
-# ------------------------------------------------------------------- retries
+# ------------------------------------------------------------------- classes
 
 _BRIEF: Final = {"CLUSTERDOWN", "MASTERDOWN", "NOREPLICAS", "READONLY"}
 """Codes of refusals that often end soon, like a lost or rejected connection: an election, a failover."""
@@ -361,10 +377,6 @@ _NO_MASTER: Final = {"LOADING", "MASTERDOWN", "NOREPLICAS", "READONLY", "UNBLOCK
 
 _FULL: Final = ("max number of clients reached", "Too many connections", "Too many open files")
 """Parts of errors: the server's maxclients, max_connections in the URL, open files."""
-
-FIRST_PAUSE: Final = 0.1
-LONGEST_PAUSE: Final = 2.0
-"""Seconds. A pause is one to three quarters of these, and of twice as much after each failure."""
 
 
 def _code(error: BaseException) -> str:
@@ -377,8 +389,10 @@ def is_lost(error: Exception) -> bool:
     return isinstance(error, lost) and not isinstance(error, AuthenticationError | exceptions.BusyLoadingError)
 
 
-def _is_brief(error: Exception) -> bool:
-    return isinstance(error, OSError | exceptions.ConnectionError) or _code(error) in _BRIEF
+def is_transient(error: Exception) -> bool:
+    """Return whether an error often ends soon, so that a call is retried."""
+    is_lost_or_refused = isinstance(error, exceptions.ConnectionError | exceptions.TimeoutError)
+    return is_lost_or_refused or _code(error) in _BRIEF or is_moving(error) or cannot_load(error)
 
 
 def is_moving(error: Exception) -> bool:
@@ -419,38 +433,3 @@ def cannot_load(error: Exception) -> bool:
 def is_full(error: Exception) -> bool:
     """Return whether a connection was refused because the server, the URL or this process allows no more of them."""
     return any(part in str(error) for part in _FULL)
-
-
-class Attempts:
-    """The attempts of one command. The second one has no pause, since an idle connection may have been closed.
-
-    If there are any `retries`, they go on for at least `patience` seconds.
-    """
-
-    __slots__ = ("_failed", "_retries", "_unanswered", "_until")
-
-    def __init__(self, retries: int, patience: float = 0.0) -> None:
-        self._until = boottime() + patience if retries else 0.0
-        self._retries = retries
-        self._failed = 0
-        self._unanswered = 0
-
-    def pause(self, error: Exception, failure: KonductorError, *, known: bool = False) -> float:
-        """Return the seconds until the next attempt. Raises `failure`, the translation of `error`, if there is none.
-
-        A refused password is retried if the server accepted one before (`known`), because it may be changing. After a
-        timeout there is only one more attempt, because each takes the whole timeout.
-        """
-        self._failed += 1
-        if isinstance(error, TimeoutError | UnacknowledgedError):
-            self._unanswered += 1
-        retryable = (
-            (_is_brief(error) or is_moving(error) or cannot_load(error))
-            and isinstance(failure, Unavailable)
-            and (failure.passing or (failure.forgotten and known))
-        )
-        is_spent = (self._failed > self._retries or self._unanswered > 1) and boottime() >= self._until
-        if not retryable or is_spent:
-            raise failure from None
-        part = 0.25 + random.random() / 2
-        return 0.0 if self._failed == 1 else part * min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** (self._failed - 1))

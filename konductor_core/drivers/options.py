@@ -1,27 +1,34 @@
-"""The options of a client's connections."""
+"""The options of a client's connections, and how they encode commands."""
 
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable
+from functools import partial
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 import redis
 
-from konductor_core.drivers.tls import context
+from konductor_core.drivers.tls import SharedContext, context, files_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Mapping
 
     from konductor_core.drivers.credentials import Credentials
+    from konductor_core.flows.steps import Words
     from konductor_core.settings.config import Route, Settings
     from konductor_core.settings.redis_url import RedisUrl
 
-__all__ = ["Address", "Options", "Target", "options_of"]
+__all__ = ["FIXED", "Address", "Options", "Remap", "Target", "certified_name", "options_of", "packed"]
 
 Address: TypeAlias = tuple[str, int]
 """Host and port."""
 Target: TypeAlias = Address | str
 """The address of a server, or the path of its Unix socket."""
+Remap: TypeAlias = Callable[[Address], Address]
+
+_HIREDIS: Final = import_module("hiredis") if redis.utils.HIREDIS_AVAILABLE else None
 
 _KEEPALIVE: Final = {
     getattr(socket, name): value
@@ -30,11 +37,12 @@ _KEEPALIVE: Final = {
 }
 """After 30 s without traffic the kernel asks every 5 s if the server is there, and gives up after 3 times."""
 
-_FIXED: Final[dict[str, Any]] = {
+FIXED: Final[dict[str, Any]] = {
     "protocol": 2,
     "decode_responses": True,
     "encoding": "utf-8",
     "encoding_errors": "backslashreplace",
+    "health_check_interval": 0,  # a PING would have no deadline; a call gives up a dead connection by itself
     "retry": None,
     "retry_on_timeout": False,
     "retry_on_error": (),
@@ -43,7 +51,7 @@ _FIXED: Final[dict[str, Any]] = {
 }
 """Arguments of all connections. The drivers read replies of RESP 2 as text, and retry by request ID."""
 
-_PASSED_ON: Final = ("client_name", "health_check_interval", "socket_read_size")
+_PASSED_ON: Final = ("client_name", "socket_read_size")
 """Options of a URL that redis-py takes as they are."""
 
 
@@ -52,7 +60,8 @@ class Options(NamedTuple):
 
     `arguments` are for redis-py's connection class; `kind` is that of an existing client. A pool opens at most `limit`
     connections, unless that is 0. The server ends a blocking command after `block`. `remap` translates the addresses
-    that a cluster announces. So many `replicas` must acknowledge grants, renewals and arrivals.
+    that a cluster announces. A Sentinel must know `min_other_sentinels`, and `master_host` replaces the host that it
+    names. So many `replicas` must acknowledge grants, renewals and arrivals.
     """
 
     credentials: Credentials
@@ -63,17 +72,30 @@ class Options(NamedTuple):
     limit: int = 0
     block: float = 25
     route: Route | None = None
-    remap: Callable[[Address], Address] | None = None
+    remap: Remap | None = None
+    min_other_sentinels: int = 0
+    master_host: str | None = None
+    tls: SharedContext | None = None
+    tls_name: str | None = None
+    is_fake: bool = False
     replicas: int = 0
     may_ask_info: bool = False
     """False for a named user, whose denied INFO would be an entry in the server's ACL LOG."""
 
-    def of(self, target: Target, login: tuple[str, ...]) -> dict[str, Any]:
-        """Return the arguments of one connection. `login` has those of AUTH."""
+    @property
+    def wait_ms(self) -> int:
+        """The milliseconds that WAIT may take. Its reply must come before the socket's timeout."""
+        return max(1, int(self.timeout * 500))
+
+    def of(self, target: Target, login: tuple[str, ...], seconds: float) -> dict[str, Any]:
+        """Return the arguments of one connection, with timeouts of at most `seconds`. `login` has those of AUTH."""
         place = {"path": target} if isinstance(target, str) else {"host": target[0], "port": target[1]}
         username, password = (None, None, *login)[-2:]
-        timeouts = {"socket_connect_timeout": self.connect_timeout, "socket_timeout": self.timeout}
-        return {**self.arguments, **place, **timeouts, **_FIXED, "username": username, "password": password}
+        timeouts = {
+            "socket_connect_timeout": min(seconds, self.connect_timeout),
+            "socket_timeout": min(seconds, self.timeout),
+        }
+        return {**self.arguments, **place, **timeouts, **FIXED, "username": username, "password": password}
 
 
 def options_of(settings: Settings, url: RedisUrl, credentials: Credentials) -> Options:
@@ -82,8 +104,6 @@ def options_of(settings: Settings, url: RedisUrl, credentials: Credentials) -> O
     arguments = {"db": url.db, **{name: given[name] for name in _PASSED_ON if name in given}}
     if url.topology != "unix":
         arguments |= {"socket_keepalive": given.get("socket_keepalive", True), "socket_keepalive_options": _KEEPALIVE}
-    if url.tls:
-        arguments |= {"tls": context(settings, url), "tls_name": given.get("ssl_server_name")}
     return Options(
         credentials,
         given.get("socket_connect_timeout", settings.connect_timeout_ms / 1000),
@@ -91,6 +111,28 @@ def options_of(settings: Settings, url: RedisUrl, credentials: Credentials) -> O
         arguments,
         limit=given.get("max_connections", 0),
         route=settings.route,
+        tls=SharedContext(files_of(settings, url), partial(context, settings, url)) if url.tls else None,
+        tls_name=given.get("ssl_server_name"),
         replicas=settings.min_replicas,
         may_ask_info=url.username in {None, "default"},
     )
+
+
+def certified_name(host: str) -> str:
+    """Return the name that the certificate of a host has. That of `fe80::1%eth0` is fe80::1."""
+    return host.partition("%")[0]
+
+
+def packed(connection: Any, command: Words) -> Any:  # noqa: ANN401 - redis-py's, for threads or asyncio
+    """Return a command as redis-py sends it.
+
+    Where redis-py would use hiredis, this calls that directly: its checks of each argument take longer than all else.
+    hiredis gets only text, because it crashes if a signal's exception is raised while it converts a number.
+    """
+    if not _HIREDIS:
+        return connection.pack_command(*command)
+    words = tuple([f"{word}" for word in command])
+    try:
+        return (_HIREDIS.pack_command(words),)
+    except UnicodeError:  # a surrogate, as in a variable that is not UTF-8
+        return (_HIREDIS.pack_command(tuple(word.encode(errors="backslashreplace") for word in words)),)

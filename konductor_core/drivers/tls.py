@@ -5,15 +5,56 @@ from __future__ import annotations
 import os
 import re
 import ssl
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.errors import InvalidInput, quoted, refuse_unknown
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
     from konductor_core.settings.config import Settings
     from konductor_core.settings.redis_url import RedisUrl
 
-__all__ = ["authority", "context"]
+__all__ = ["SharedContext", "authority", "context", "files_of"]
+
+
+class SharedContext:
+    """One TLS context for all connections: to create one takes many milliseconds, and megabytes.
+
+    It is replaced when one of its `files` changes, or when gevent replaces its class. Without `create`, the next
+    connection then creates one, and shares it. Raises what `create` raises at first.
+    """
+
+    def __init__(self, files: Iterable[Any], create: Callable[[], ssl.SSLContext] | None = None) -> None:
+        self._files = [file for file in files if file]
+        self._create = create
+        self._version = self._present_version()
+        self._context = create() if create else None
+
+    def get(self) -> ssl.SSLContext | None:
+        """Return the context, or None if the caller must create one."""
+        if (version := self._present_version()) != self._version:
+            with suppress(InvalidInput):  # a certificate was replaced, and its key not yet
+                self._context, self._version = self._create() if self._create else None, version
+        return self._context
+
+    def share(self, created: ssl.SSLContext) -> None:
+        """Let later connections use a context."""
+        self._context = created
+
+    def _present_version(self) -> list[object]:
+        version: list[object] = [ssl.SSLContext]
+        for file in self._files:
+            with suppress(OSError):
+                version.append(os.stat(file).st_ctime_ns)  # noqa: PTH116 - pathlib is slow to import
+        return version
+
+
+def files_of(settings: Settings, url: RedisUrl) -> list[Any]:
+    """Return the paths that `context` may read."""
+    options = [url.options.get(f"ssl_{name}") for name in ("ca_certs", "ca_path", "certfile", "keyfile")]
+    return [settings.redis_ca_file, settings.redis_cert_file, settings.redis_key_file, *options]
 
 
 def context(settings: Settings, url: RedisUrl) -> ssl.SSLContext:

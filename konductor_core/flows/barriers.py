@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
-from konductor_core.errors import BarrierFailed, KonductorError, WaitTimeout
+from konductor_core.errors import BarrierFailed, WaitTimeout
 from konductor_core.flows.latches import Wait, call_when_created, check_replicas, reopening, since
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.steps import Call, Flow, Undo
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -133,17 +132,22 @@ def arrive_and_wait(
 
     With `leaves`, a wait that ends otherwise takes its arrival back: a retry would come under another ID.
     """
-    participant, arrived = Participant.of(arrival, name), None
+    participant, request = Participant.of(arrival, name), new_request_id()
+    arrived: Arrived | None = None
+
+    def withdrawal(_: BaseException) -> Call | None:
+        if arrived is not None and not arrived.counted:
+            return None
+        unanswered = request if arrived is None else ""
+        return Call(WITHDRAW, keys.meta, (*participant, "", unanswered), seconds=CLEANUP_TIMEOUT)
+
+    if leaves:
+        yield Undo(withdrawal)
+    arrived = yield from arrive(keys, participant, exist_ms, request=request, replicas=replicas)
     try:
-        arrived = yield from arrive(keys, participant, exist_ms, replicas=replicas)
         return (yield from _Wait(keys, participant.id, arrived.cycle, arrived.epoch, who=who).run(timeout_ms))
-    except GeneratorExit:
-        raise
-    except BaseException as error:
-        if leaves and (arrived is None or arrived.counted):
-            with suppress(KonductorError):
-                yield Call(WITHDRAW, keys.meta, (*participant, ""), seconds=CLEANUP_TIMEOUT)
-        elif isinstance(error, WaitTimeout) and arrived and not arrived.counted:
+    except WaitTimeout as error:
+        if not arrived.counted:
             error.hint = f"{participant.id} had arrived before, and an id counts once: name another one for each caller"
         raise
 

@@ -8,17 +8,17 @@ seconds.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, NamedTuple, TypeVar
 
-from konductor_core.errors import Failed, KeyNeeded, KonductorError, Replaced, Unavailable
+from konductor_core.errors import Failed, KeyNeeded, Replaced, Unavailable
 from konductor_core.flows.objects import absent
-from konductor_core.flows.steps import RESUBSCRIBED, Answer, Call, Clock, Flow, Listen, Subscribe
+from konductor_core.flows.steps import RESUBSCRIBED, Answer, Call, Clock, Flow, Listen, Subscribe, Undo
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT, WaitDeadline
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import HEARTBEAT, MINUTE, about
 from konductor_core.values.identity import Kind
+from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
@@ -136,16 +136,7 @@ class Wait(ABC, Generic[Result]):
         Raises `WaitTimeout`, the latch's own `failure`, `NotFound` (with `must_exist`), `Replaced` (a wait for one
         epoch), `Unavailable`.
         """
-        try:
-            return (yield from self._until_open(timeout_ms, must_exist=must_exist))
-        except (Failed, GeneratorExit):
-            raise
-        except BaseException:
-            with suppress(KonductorError):  # without heartbeats, its TTL removes the waiter
-                yield Call(LEAVE, self.keys.meta, (self.request,), seconds=CLEANUP_TIMEOUT)
-            raise
-
-    def _until_open(self, timeout_ms: int | None, *, must_exist: bool) -> Flow[Result]:
+        yield Undo(self._leave)
         now = yield Clock()
         deadline = WaitDeadline(self.keys.id, timeout_ms, now)
         subscribed = False
@@ -177,6 +168,10 @@ class Wait(ABC, Generic[Result]):
                 subscribed = False
                 yield from deadline.back_off(error)
             now = yield Clock()
+
+    def _leave(self, error: BaseException) -> Call | None:
+        """Return the call that removes the waiter. A latch that has failed has none."""
+        return None if isinstance(error, Failed) else Call(LEAVE, self.keys.meta, (self.request,), 0, CLEANUP_TIMEOUT)
 
     def _ask(self, seconds: float) -> Flow[Reply]:
         """Ask for the latch's state, which also is the waiter's heartbeat. Raises `failure`, `Replaced`."""
@@ -217,7 +212,8 @@ class Wait(ABC, Generic[Result]):
                 continue
             try:
                 message = Message.parse(text)
-            except ValueError:  # users may publish anything in their namespace
+            except ValueError as error:  # users may publish anything in their namespace
+                reraise_interruption(error)
                 return None
             if message.word in {"reset", "deleted", "defined", "look"}:
                 yield from self._object_changed(message, deadline)

@@ -12,6 +12,7 @@ from konductor_core.flows.permits import reliable_until, renew
 from konductor_core.flows.steps import Call, Clock, Flow, Pause, Receive
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values.clock import LOOK
 from konductor_core.values.durations import CLAIM_WINDOW
 from konductor_core.values.process import new_request_id
 
@@ -21,7 +22,8 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ENDED",
-    "confirm",
+    "Watchdog",
+    "expiry_reason",
     "first_renewal",
     "keep_renewed",
     "lost_detail",
@@ -38,6 +40,11 @@ RETRY: Final = 0.5
 SHORTEST_TRY: Final = 1.0
 LONGEST_TRY: Final = 5.0
 """Limits of the timeout of one renewal, in seconds. A network may be slow, or a connection may be dead."""
+MARGIN: Final = 0.05
+"""Seconds before its deadline at which a renewed lease counts as lost, or a fiftieth of its TTL: timers run late."""
+STALL: Final = 0.1
+GRACE: Final = 0.25
+"""A watchdog that is `STALL` seconds late gives an unanswered renewal `GRACE` seconds. Its reply may only be unread."""
 
 
 def prolong(hold: Hold, ttl_ms: int | None = None) -> Flow[None]:
@@ -45,18 +52,24 @@ def prolong(hold: Hold, ttl_ms: int | None = None) -> Flow[None]:
 
     A call that times out may still reach Redis. So the earlier of the two deadlines counts until the reply is here.
     """
+    now = yield Clock()
     if ttl_ms is not None:
-        now = yield Clock()
         hold.ttl_ms = ttl_ms
         hold.deadline = min(hold.deadline, reliable_until(now, ttl_ms) if ttl_ms else math.inf)
     if sent := hold.take_confirmation():
         with suppress(Unavailable):
             yield Receive(sent, SHORTEST_TRY)  # read later, it would replace the deadline of this renewal
-    try:
-        renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms, _try_timeout(hold.ttl_ms))
-    except Unavailable:  # perhaps only a connection has died silently, and the lease ends before that is certain
-        renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms)
+    seconds = max(SHORTEST_TRY, hold.deadline - now) if now < hold.deadline else math.inf
+    renewed = yield from _renewal(hold, now, seconds)
     hold.deadline, hold.ttl_ms = renewed.deadline, renewed.ttl_ms
+
+
+def _renewal(hold: Hold, now: float, seconds: float, sent: object = None) -> Flow[Hold]:
+    if not sent and now < hold.deadline:
+        hold.pending_until = reliable_until(now, hold.ttl_ms)
+    renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms, seconds, sent)
+    hold.is_claim, hold.pending_until, hold.failure = False, -math.inf, ""
+    return renewed
 
 
 def _try_timeout(ttl_ms: int) -> float:
@@ -71,66 +84,73 @@ def first_renewal(hold: Hold) -> float:
     return hold.deadline - hold.ttl_ms / 1500
 
 
-def confirm(hold: Hold) -> Flow[str]:
-    """Wait for the reply to the renewal that confirms a grant, and repeat it while Redis is unavailable.
-
-    Returns an empty text when the lease has its whole TTL or the flow was told to stop, or the reason why it was lost.
-    """
-    sent = hold.take_confirmation()
-    if sent is None:
-        return ""  # it is being released
-    while True:
-        now = yield Clock()
-        left = hold.deadline - now
-        try:
-            renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms, min(left, LONGEST_TRY), sent)
-        except LeaseLost:
-            return ENDED
-        except KonductorError as error:
-            now = yield Clock()
-            if now >= hold.deadline:
-                return f"it could not be confirmed in time: {error.message}"
-        else:
-            hold.deadline = renewed.deadline
-            return ""
-        if not sent and (yield Pause(min(RETRY, hold.deadline - now))):
-            return ""
-        sent = None
-
-
-def keep_renewed(hold: Hold, *, at_once: bool = False, early: float = 0.0) -> Flow[str]:
+def keep_renewed(hold: Hold, *, at_once: bool = False, once: bool = False) -> Flow[str]:
     """Renew at a third of the TTL. Return an empty text when told to stop, or the reason why the lease was lost.
 
-    With `at_once` the first renewal is now, for a lease that another process acquired. While Redis is unavailable, or
-    has lost the object, renewals are repeated. The lease counts as lost at its deadline, or earlier, when the fraction
-    `early` of its TTL is left.
+    With `at_once` the first renewal is now, for a lease that another process acquired. With `once` it only confirms a
+    claim. While Redis is unavailable, or has lost the object, renewals are repeated; a `Watchdog` ends that.
     """
-    if hold.confirmation and (reason := (yield from confirm(hold))):
-        return reason
-    third, spare = hold.ttl_ms / 3000, hold.ttl_ms / 1000 * early
-    failure = ""
+    sent = hold.take_confirmation()
+    if once and not sent:
+        return ""  # it is being released
     now = yield Clock()
-    pause = 0.0 if at_once else max(0.0, hold.deadline - now - 2 * third)
-    while True:
-        if (yield Pause(min(pause, max(0.0, hold.deadline - spare - now)))):
-            return ""
+    pause = 0.0 if at_once else _until_renewal(hold, now)
+    while sent or not (yield Pause(pause)):
         now = yield Clock()
-        left = hold.deadline - spare - now
-        if left <= 0:
-            reason = "it could not be renewed in time" if spare else "its TTL passed before it could be renewed"
-            return reason + failure
+        if not sent and hold.has_expired(now):
+            return expiry_reason(hold)
         try:
-            renewed = yield from renew(
-                hold.keys, hold.holder, hold.token, hold.ttl_ms, min(left, _try_timeout(hold.ttl_ms))
-            )
+            renewed = yield from _renewal(hold, now, SHORTEST_TRY if sent else _try_timeout(hold.ttl_ms), sent)
         except LeaseLost:
             return ENDED
         except KonductorError as error:
-            pause = RETRY if failure else 0.0  # at once for the first time: a connection may have died silently
-            failure = f": {error.message}"
+            pause = RETRY if hold.failure else 0.0  # at once for the first time: a connection may have died silently
+            hold.failure = error.message
         else:
-            hold.deadline, pause, failure = renewed.deadline, third, ""
-        now = yield Clock()
+            if not hold.reason:
+                hold.deadline = renewed.deadline
+            if once:
+                break
+            pause = _until_renewal(hold, (yield Clock()))
+        sent = None
+    return ""
+
+
+def _until_renewal(hold: Hold, now: float) -> float:
+    return max(0.0, hold.deadline - now - hold.ttl_ms / 1500)
+
+
+def expiry_reason(hold: Hold, early: float = 0.0) -> str:
+    """Return why a lease counts as lost at its deadline, or `early` before that."""
+    reason = "it could not be renewed in time" if early else "its TTL passed before it could be renewed"
+    reason = "it could not be confirmed in time" if hold.is_claim else reason
+    return f"{reason}: {hold.failure}" if hold.failure else reason
+
+
+class Watchdog:
+    """Decides by the clock alone that a lease is lost, so that no I/O can delay it.
+
+    The lease counts as lost when the fraction `early` of its TTL is left.
+    """
+
+    __slots__ = ("_due", "_early", "_grace_until", "_hold")
+
+    def __init__(self, hold: Hold, early: float = 0.0) -> None:
+        self._hold, self._early = hold, early
+        self._due, self._grace_until = math.inf, -math.inf
+
+    def check(self, now: float) -> float | None:
+        """Return the moment of the next check, or None if the lease is lost."""
+        hold = self._hold
+        if now - self._due > STALL and now < hold.pending_until:
+            self._grace_until = now + GRACE
+        if hold.deadline - now > LOOK + MARGIN and not self._early:  # the usual case
+            self._due = now + LOOK
+            return self._due
+        spare = max(hold.ttl_ms / 1000 * self._early, min(hold.ttl_ms / 50_000, MARGIN))
+        end = max(hold.deadline - spare, self._grace_until)
+        self._due = min(end, now + LOOK)
+        return self._due if now < end else None
 
 
 _POD_UID: Final = "; pod uid "

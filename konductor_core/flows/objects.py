@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from math import inf
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, cast
 
 from konductor_core import models
@@ -108,9 +109,9 @@ def compact(value: object) -> str:
     return json.dumps(value, sort_keys=True, separators=(",", ":"))
 
 
-def find(keys: ObjectKeys) -> Flow[ObjectKeys | None]:
+def find(keys: ObjectKeys, seconds: float = inf) -> Flow[ObjectKeys | None]:
     """Return the keys to use for an object that was named with a run; None if the object does not exist yet."""
-    epoch, keyed = yield Command(("HMGET", keys.meta, "epoch", "keyed"))
+    epoch, keyed = yield Command(("HMGET", keys.meta, "epoch", "keyed"), seconds)
     if not epoch:
         return None
     return keys.of_run if keyed else keys.without_run

@@ -31,6 +31,7 @@ from konductor_core.flows.objects import absent
 from konductor_core.flows.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
+    NO_FAILOVER,
     Answer,
     Block,
     Call,
@@ -39,6 +40,7 @@ from konductor_core.flows.steps import (
     Pause,
     Receive,
     Send,
+    Undo,
 )
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT, MIN_CALL_TIMEOUT, WaitDeadline
 from konductor_core.storage import keys
@@ -47,6 +49,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.guests import guest_of, not_shared
 from konductor_core.values.identity import Kind
+from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.process import Owner, new_request_id
 
 if TYPE_CHECKING:
@@ -114,12 +117,13 @@ class Hold:
     `ttl_ms` is 0 without an end. `is_start` is true for a request that counts as a start: it needs no renewal and no
     release. `deadline` is by the boot clock, infinite without an end. `process` is the ID of the
     process that acquired the lease. `reason` says why it was lost. `confirmation` is a renewal that was sent, and has
-    not been answered yet.
+    not been answered yet. Until a renewal succeeds, such a hold `is_claim`. `pending_until` is the deadline that an
+    unanswered renewal may have given the lease, and `failure` the error of the last one.
     """
 
     __slots__ = (
         *("confirmation", "deadline", "holder", "is_start", "keys", "permits", "process", "reason", "token"),
-        "ttl_ms",
+        *("failure", "is_claim", "pending_until", "ttl_ms"),
     )
 
     def __init__(self, keys: ObjectKeys, holder: str, permits: int, token: int, left_ms: int, *, since: float) -> None:
@@ -134,14 +138,17 @@ class Hold:
         else:
             self.ttl_ms, self.deadline = left_ms, reliable_until(since, left_ms)
         self.process = os.getpid()
-        self.reason = ""
+        self.reason = self.failure = ""
+        self.is_claim, self.pending_until = False, -math.inf
         self.confirmation: Any = None
 
     def take_confirmation(self) -> Any:  # noqa: ANN401 - the driver's
         """Return the renewal that was sent and not answered, or None if another thread has taken it."""
-        with suppress(IndexError):
-            return self.confirmation.pop() if self.confirmation else None
-        return None
+        return self.confirmation.pop() if self.confirmation else None
+
+    def has_expired(self, now: float) -> bool:
+        """Return whether the deadline has passed, and no unanswered renewal can have moved it."""
+        return now >= max(self.deadline, self.pending_until)
 
     def check_process(self) -> None:
         """Raise `NotHolder` in any process but the one that acquired the lease."""
@@ -162,10 +169,10 @@ class AcquireRequest:
         "_others",
         "_tail",
         "began",
-        "cancelled",
         "claims",
         "head",
         "holder",
+        "is_waiting",
         "key",
         "objects",
         "permits",
@@ -191,7 +198,7 @@ class AcquireRequest:
         self.permits = permits
         self.holder = holder
         self.replicas = replicas
-        self.cancelled = self.claims = False
+        self.claims = self.is_waiting = False
         self.request = request or new_request_id()
         self.began = began
         self.key = objects[0].meta
@@ -224,8 +231,13 @@ class AcquireRequest:
 
     def cancel(self, reason: str) -> Call:
         """Return the call that leaves every queue and releases what was granted."""
-        self.cancelled = True
         return Call(CANCEL, self.key, (*self.head, reason, *self._others), seconds=CLEANUP_TIMEOUT)
+
+    def undo(self, error: BaseException) -> Call | None:
+        """Return the call that cancels the request after an exception, unless Redis has refused the request."""
+        if isinstance(error, (Denied, NotFound, InvalidInput)) and not self.is_waiting:
+            return None
+        return self.cancel("timeout" if isinstance(error, WaitTimeout) else "cancelled")
 
 
 class Reply(NamedTuple):
@@ -275,24 +287,19 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
     `must_exist`), `AlreadyWaiting`, `Denied`, `Unavailable`. After an error nothing is held or queued.
     """
     mode = "try" if timeout_ms == 0 else "must-exist" if must_exist else "wait"
+    yield Undo(request.undo)
+    began = request.began or (yield Clock())
+    seconds = max(MIN_CALL_TIMEOUT, timeout_ms / 1000) if timeout_ms else NO_FAILOVER if timeout_ms == 0 else math.inf
+    result: list[Hold] | Reply | Unavailable
     try:
-        began = request.began or (yield Clock())
-        result: list[Hold] | Reply | Unavailable
-        try:
-            answer = yield request.call(mode, max(MIN_CALL_TIMEOUT, timeout_ms / 1000) if timeout_ms else math.inf)
-        except Unavailable as error:
-            result = error
-        else:
-            result = _read(request, mode, answer)
-            if isinstance(result, list):
-                return result
-        return (yield from _wait(request, mode, result, WaitDeadline(request.what, timeout_ms, began)))
-    except (Denied, NotFound, InvalidInput, GeneratorExit):
-        raise
-    except BaseException as error:
-        with suppress(KonductorError):  # the lease's TTL frees it
-            yield request.cancel("timeout" if isinstance(error, WaitTimeout) else "cancelled")
-        raise
+        answer = yield request.call(mode, seconds)
+    except Unavailable as error:
+        result = error
+    else:
+        result = _read(request, mode, answer)
+        if isinstance(result, list):
+            return result
+    return (yield from _wait(request, mode, result, WaitDeadline(request.what, timeout_ms, began)))
 
 
 def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[Hold] | Reply | Unavailable]:
@@ -374,6 +381,7 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     hold = Hold(request.objects[0], request.holder, request.permits[0], token, ttl_ms, since=now)
     renewal = yield Send(_renewal(hold.keys, hold.holder, token, ttl_ms))
     if request.claims and renewal and ttl_ms:
+        hold.is_claim, hold.pending_until = True, hold.deadline
         hold.deadline, hold.confirmation = min(hold.deadline, now + left), [renewal]
         return hold
     with suppress(KonductorError):
@@ -394,6 +402,7 @@ def _queue(request: AcquireRequest, mode: str, reply: Reply, deadline: WaitDeadl
         now = yield Clock()
         yield Pause(min(reply.next_change_ms / 1000, deadline.left(now)))
         return NO_MESSAGE
+    request.is_waiting = reply.code == Code.QUEUED or (reply.code == Code.ABSENT and mode == "wait")
     if reply.code == Code.QUEUED:
         yield from deadline.report(reply.describe())
     elif reply.code == Code.ABSENT and mode == "wait":
@@ -428,7 +437,8 @@ def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flo
             return str(message)
         try:
             check_at = _moment(now, int(rest))
-        except (ValueError, OverflowError):  # users may write anything into the lists of their namespace
+        except (ValueError, OverflowError) as error:  # users may write anything into the lists of their namespace
+            reraise_interruption(error)
             return NO_MESSAGE
         if word == "arm":
             reply = reply._replace(position=1)

@@ -1,7 +1,8 @@
 """The steps of flows. A flow is a generator: it yields steps to its driver, is sent their results, and returns its own.
 
 Flows do no I/O and read no clock, so the sync and the async driver share them, and tests run them without a server.
-A driver throws what a step raises into the flow, an interruption included: that is where a flow cleans up.
+A driver throws the `KonductorError` of a step into the flow. Any other exception ends the flow where it is, so a flow
+says beforehand how to clean up: see `Undo`.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 __all__ = [
     "BEHIND_SENTINELS",
     "CONFIGURED",
+    "NO_FAILOVER",
     "RESUBSCRIBED",
     "Answer",
     "Block",
@@ -29,6 +31,7 @@ __all__ = [
     "Send",
     "Step",
     "Subscribe",
+    "Undo",
     "Warn",
     "Words",
 ]
@@ -58,6 +61,8 @@ CONFIGURED: Final = -1
 """As the `replicas` of a call: as many as the client's settings say. With fewer, the call raises `Unavailable`."""
 BEHIND_SENTINELS: Final = -2
 """The same behind Sentinels, where the call is repeated at the next master; elsewhere none."""
+NO_FAILOVER: Final = -1.0
+"""As the `seconds` of a call: the client's call timeout, also behind Sentinels, where other calls await a failover."""
 
 
 class Answer:
@@ -78,7 +83,8 @@ class Answer:
 class Call:
     """Call a function of the library; the result is an `Answer`. With `replicas`, WAITs for that many.
 
-    `key` leads to the server. Raises `Unavailable`, after `seconds` at the latest; the function may still run then.
+    `key` leads to the server. Raises `Unavailable`, at the latest after `seconds` or the client's call timeout; the
+    function may still run then.
     """
 
     __slots__ = ("args", "function", "key", "replicas", "seconds")
@@ -97,14 +103,44 @@ class Call:
         """The command that makes the call."""
         return ("FCALL", self.function, "1", self.key, *self.args)
 
+    @property
+    def only_reads(self) -> bool:
+        """True if a replica would also run it, on old data."""
+        return self.function.endswith("_read")
+
 
 class Command:
     """Run a plain command that changes nothing; the result is its reply."""
 
-    __slots__ = ("args",)
+    __slots__ = ("args", "seconds")
 
-    def __init__(self, args: tuple[str | int, ...]) -> None:
+    only_reads = True
+
+    def __init__(self, args: Words, seconds: float = math.inf) -> None:
         self.args = args
+        self.seconds = seconds
+
+    @property
+    def words(self) -> Words:
+        """The command."""
+        return self.args
+
+    @property
+    def key(self) -> str:
+        """Its first key, which leads to the server."""
+        return str(self.args[1])
+
+
+class Undo:
+    """If the flow ends with an exception from here on, make the call that `call_for` returns for it, if any.
+
+    The driver finishes that call even if the caller is cancelled again. Later steps are undone first.
+    """
+
+    __slots__ = ("call_for",)
+
+    def __init__(self, call_for: Callable[[BaseException], Call | None]) -> None:
+        self.call_for = call_for
 
 
 class Block:
@@ -201,7 +237,7 @@ class Warn:
         self.text = text
 
 
-Step: TypeAlias = Call | Command | Block | Send | Receive | Subscribe | Listen | Pause | Clock | Report | Warn
+Step: TypeAlias = Call | Command | Undo | Block | Send | Receive | Subscribe | Listen | Pause | Clock | Report | Warn
 
 T = TypeVar("T")
 Flow: TypeAlias = Generator[Step, Any, T]

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeVar
 
 from konductor_core.errors import Unreadable, quoted
 from konductor_core.flows.steps import Answer
+from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,6 +26,7 @@ MISREAD: Final = (ArithmeticError, AttributeError, LookupError, RecursionError, 
 
 def refuse_misread(error: BaseException, result: object) -> None:
     """Raise `Unreadable` if a flow has ended with `error` because `result`, Redis' last answer, has another form."""
+    reraise_interruption(error)
     if isinstance(error, MISREAD) and isinstance(result, Answer):
         raise Unreadable(
             f"the object has content in Redis that Konductor did not write: {quoted(str(error))}",
@@ -42,6 +44,7 @@ def reads(
         try:
             return (yield from flow(keys, *args, **kwargs))
         except MISREAD as error:
+            reraise_interruption(error)
             raise Unreadable(
                 f"{keys.id} has content in Redis that Konductor did not write: {quoted(str(error))}",
                 hint=f"delete it and create it again: koncli -n {keys.namespace} delete {keys.id}",

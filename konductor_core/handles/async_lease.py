@@ -10,30 +10,33 @@ from functools import wraps
 from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Protocol, Self, TypeVar, cast
 
+from konductor_core.drivers.tasks.runtime import AsyncFlag, check_callback, finish, outlast
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows import leases, permits
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks, is_last_block, note_block
 from konductor_core.handles.holding import Holding, Limited
+from konductor_core.values.clock import boottime
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Generator, Mapping
     from types import TracebackType
 
-    from konductor_core.drivers.aio import AsyncDriver
-    from konductor_core.flows.permits import AcquireRequest, Hold, Released
+    from konductor_core.drivers._async.driver import AsyncDriver
+    from konductor_core.flows.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
 __all__ = [
     "Acquiring",
     "AsyncGuard",
+    "AsyncGuarded",
     "AsyncLease",
     "acquiring",
     "check_callback",
     "confirms_itself",
     "even_if_interrupted",
+    "is_for_block",
     "serve_until_lost",
-    "withdraw",
 ]
 
 
@@ -56,20 +59,13 @@ _CALLBACKS: Final[set[asyncio.Future[Any]]] = set()
 """The running tasks of `on_lost`. An event loop keeps only weak references to its tasks."""
 
 
-async def withdraw(driver: AsyncDriver, request: AcquireRequest, error: BaseException) -> None:
-    """Cancel a request whose task was cancelled, also outside its flow."""
-    if not request.cancelled and not isinstance(error, KonductorError | GeneratorExit):
-        with suppress(KonductorError):
-            await driver.call(request.cancel("cancelled"))
-
-
 def even_if_interrupted(
     method: Callable[Concatenate[L, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[L, P], Coroutine[Any, Any, T]]:
     """Run a method of a lease again if its task is cancelled, then raise the cancellation.
 
-    The second run is limited to `CLEANUP_TIMEOUT` seconds. It has a task of its own, so a second cancellation does not
-    reach it. Releasing a lease twice does no harm.
+    The second run is limited to `CLEANUP_TIMEOUT` seconds, and no cancellation ends it. Releasing a lease twice does no
+    harm.
     """
 
     @wraps(method)
@@ -79,16 +75,16 @@ def even_if_interrupted(
         except asyncio.CancelledError:
             if self.limit == inf:
                 self.limit = CLEANUP_TIMEOUT
-                again = asyncio.create_task(method(self, *args, **kwargs))
-                again.add_done_callback(lambda task: task.cancelled() or task.exception())
-                await asyncio.wait({again})
+                with suppress(KonductorError):
+                    await finish(lambda: method(self, *args, **kwargs))
             raise
 
     return run
 
 
-def check_callback(function: object, name: str) -> None:
-    """Accept any callback: what an `async def` returns is awaited."""
+def is_for_block() -> bool:
+    """Return False: no cancellation comes between an acquire and its block."""
+    return False
 
 
 def confirms_itself(*, renewing: bool) -> bool:
@@ -104,6 +100,10 @@ class AsyncLease(Holding):
     """
 
     _driver: AsyncDriver
+    _renewal: _Renewal | None = None
+    _timer: asyncio.TimerHandle | None = None
+    _watchdog: leases.Watchdog | None = None
+    _is_lost_used = False
 
     def __init__(
         self,
@@ -114,7 +114,9 @@ class AsyncLease(Holding):
         at_once: bool = False,
         early: float = 0.0,
         on_lost: Callable[[AsyncLease], object] | None = None,
+        scoped: bool = False,
     ) -> None:
+        del scoped  # see `is_for_block`
         self._driver = driver
         self._hold = hold
         self._on_lost = on_lost
@@ -122,14 +124,20 @@ class AsyncLease(Holding):
         self._lock = asyncio.Lock()
         self._lost = asyncio.Event()
         self._renewing = renewing
-        self._renewal: _Renewal | None = None
         if renewing or hold.confirmation:
             self._start_renewal(at_once=at_once)
 
     @property
     def lost(self) -> asyncio.Event:
-        """Set once the lease is known to be lost."""
+        """Set once Redis has ended the lease, and at the latest at its deadline."""
         self._hold.check_process()
+        was_used, self._is_lost_used = self._is_lost_used, True
+        with suppress(RuntimeError):  # no event loop runs in this thread
+            asyncio.get_running_loop()
+            if self._hold.has_expired(boottime()):
+                self._expire()
+            elif not was_used and self._timer is None:
+                self._watch()
         return self._lost
 
     async def renew(self, ttl: Duration | None = None) -> Self:
@@ -143,6 +151,9 @@ class AsyncLease(Holding):
             try:
                 await self._end_renewal()
                 await self._driver.run(leases.prolong(self._hold, ttl_ms))
+                if self._has_lapsed:
+                    self._has_lapsed = False
+                    self._lost.clear()
             except LeaseLost:
                 self._lose(leases.ENDED)
                 raise
@@ -165,13 +176,33 @@ class AsyncLease(Holding):
     def _give_up(self) -> None:
         """Stop renewing in the background."""
         self._hold.check_process()
-        self._renewing = False
+        self._is_given_up, self._renewing = True, False
         if self._renewal is not None:
             self._renewal.stop()
+        if self._timer is not None:
+            self._timer.cancel()
 
     def _start_renewal(self, *, at_once: bool = False) -> None:
         if (self._renewing or self._hold.confirmation) and self._hold.ttl_ms and not self._hold.reason:
             self._renewal = _Renewal(lambda renewal: self._keep(renewal, at_once=at_once), self._hold.keys.name)
+            self._watchdog = leases.Watchdog(self._hold, self._early)
+            self._watchdog.check(boottime())  # the task sets the timer: most leases are released before it begins
+        else:
+            self._watch()
+
+    def _watch(self) -> None:
+        """Check the deadline now and by a timer, for as long as anyone can learn of a loss."""
+        hold, now = self._hold, boottime()
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        is_wanted = self._renewing or hold.is_claim or self._is_lost_used
+        if is_wanted and hold.ttl_ms and not hold.reason and not self._is_given_up:
+            self._watchdog = self._watchdog or leases.Watchdog(hold, self._early)
+            if (due := self._watchdog.check(now)) is None:
+                self._expire()
+            else:
+                self._timer = asyncio.get_running_loop().call_later(due - now, self._watch)
 
     async def _end_renewal(self) -> None:
         """Stop the background renewal and wait for its call: with another TTL it could arrive last."""
@@ -180,24 +211,35 @@ class AsyncLease(Holding):
             await self._renewal.join()
 
     async def _keep(self, renewal: _Renewal, *, at_once: bool) -> None:
+        if self._is_given_up and not self._hold.confirmation:
+            return
         reason = "the task that renewed it has failed"
         try:
-            if self._renewing:
-                flow = leases.keep_renewed(self._hold, at_once=at_once, early=self._early)
-            else:
-                flow = leases.confirm(self._hold)
+            self._watch()
+            flow = leases.keep_renewed(self._hold, at_once=at_once, once=not self._renewing)
             reason = await self._driver.run(flow, stop=renewal.stopped)
         finally:
-            lost = bool(reason) and not renewal.stopped.is_set()
-            if lost:
-                self._lose(reason)
-                if self._on_lost is not None and inspect.isawaitable(result := self._on_lost(self)):
-                    _CALLBACKS.add(task := asyncio.ensure_future(result))
-                    task.add_done_callback(_CALLBACKS.discard)
+            if reason and not renewal.stopped.is_set():
+                self._lose(reason, tell=True)
 
-    def _lose(self, reason: str) -> None:
-        self._hold.reason, self._hold.deadline = reason, -inf
-        self.lost.set()
+    def _lose(self, reason: str, *, tell: bool = False) -> None:
+        """Note the loss. With `tell`, call `on_lost` once, before any task that awaits `lost` goes on."""
+        if tell and not self._hold.reason and self._on_lost is not None:
+            asyncio.get_running_loop().call_soon(self._call_on_lost, self._on_lost)
+        self._hold.reason, self._hold.deadline = self._hold.reason or reason, -inf
+        if self._renewal is not None:
+            self._renewal.stop()
+        self._set_lost()
+
+    def _set_lost(self) -> None:
+        self._lost.set()
+        if self._group_lost is not None:
+            self._group_lost.set()
+
+    def _call_on_lost(self, on_lost: Callable[[AsyncLease], object]) -> None:
+        if inspect.isawaitable(result := on_lost(self)):
+            _CALLBACKS.add(task := asyncio.ensure_future(result))
+            task.add_done_callback(_CALLBACKS.discard)
 
     async def __aenter__(self) -> Self:
         self._released_early = False
@@ -227,7 +269,7 @@ class _Renewal:
     """A task that renews a lease until it is told to stop or the lease is lost."""
 
     def __init__(self, keep: Callable[[_Renewal], Coroutine[Any, Any, None]], name: str) -> None:
-        self.stopped = asyncio.Event()
+        self.stopped = AsyncFlag()
         self._task = asyncio.create_task(keep(self), name=f"konductor-renew-{name}")
 
     def stop(self) -> None:
@@ -248,7 +290,8 @@ async def serve_until_lost(serve: Callable[[AsyncLease], Awaitable[T]], lease: A
     finally:
         lost.cancel()
         task.cancel()
-        await asyncio.wait({task})
+        if cancellation := await outlast(task):  # the lease is released only when `serve` has ended
+            raise cancellation
     if lease.lost.is_set() and (task.cancelled() or isinstance(task.exception(), LeaseLost)):
         return None
     return task.result()
@@ -303,7 +346,34 @@ def acquiring(function: Callable[P, Coroutine[Any, Any, H]]) -> Callable[P, Acqu
     return begin
 
 
-class AsyncGuard:
+class AsyncGuarded:
+    """A context manager whose blocks each hold a lease."""
+
+    def _lease_for_block(self) -> Acquiring[AsyncLease]:
+        raise NotImplementedError
+
+    @property
+    def _blocks(self) -> Blocks[AsyncLease]:
+        blocks: Blocks[AsyncLease] | None = self.__dict__.get("_open_blocks")
+        return blocks or self.__dict__.setdefault("_open_blocks", Blocks())
+
+    async def __aenter__(self) -> AsyncLease:
+        return self._blocks.enter(await self._lease_for_block().__aenter__())
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        lease = self._blocks.ending()
+        try:
+            if lease:
+                await lease.__aexit__(kind, error, trace)
+        finally:
+            for other in self._blocks.end(lease):
+                with suppress(KonductorError):  # its block has ended before; the TTL frees it
+                    await other.__aexit__(None, None, None)
+
+
+class AsyncGuard(AsyncGuarded):
     """Holds a renewed lease during an `async with` block, or during each call of a decorated `async def`.
 
     Tasks may share it, and blocks may be nested. Each block has its own lease, unless a holder is named: then the
@@ -313,7 +383,6 @@ class AsyncGuard:
     def __init__(self, take: Callable[..., Acquiring[AsyncLease]], acquire: Mapping[str, Any]) -> None:
         self._take = take
         self._acquire = {"renew": True, **acquire}
-        self._blocks: Blocks[AsyncLease] = Blocks()
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
         """Hold a lease while the coroutine runs, or an async generator from its first value to its end.
@@ -348,20 +417,8 @@ class AsyncGuard:
         name = getattr(function, "__qualname__", repr(function))
         raise TypeError(f"{name} is not async: use `async def`, or the guard of a Konductor")
 
-    async def __aenter__(self) -> AsyncLease:
-        return self._blocks.enter(await self._take(**self._acquire).__aenter__())
-
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        lease = self._blocks.ending()
-        try:
-            if lease:
-                await lease.__aexit__(kind, error, trace)
-        finally:
-            for other in self._blocks.end(lease):
-                with suppress(KonductorError):  # its block has ended before; the TTL frees it
-                    await other.__aexit__(None, None, None)
+    def _lease_for_block(self) -> Acquiring[AsyncLease]:
+        return self._take(**self._acquire)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return AsyncGuard, (self._take, self._acquire)

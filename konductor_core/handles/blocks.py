@@ -7,7 +7,9 @@ another one than it began in, as the dependencies of FastAPI do. The frame that 
 from __future__ import annotations
 
 import inspect
+import opcode
 import os
+import sys
 import threading
 from typing import TYPE_CHECKING, Final, Generic, TypeAlias, TypeVar
 
@@ -17,7 +19,7 @@ if TYPE_CHECKING:
 
     from konductor_core.flows.permits import Hold
 
-__all__ = ["Blocks", "is_last_block", "note_block"]
+__all__ = ["Blocks", "is_for_block", "is_last_block", "note_block"]
 
 H = TypeVar("H")
 _Frame: TypeAlias = "tuple[int, CodeType]"
@@ -26,6 +28,28 @@ _Frame: TypeAlias = "tuple[int, CodeType]"
 _GENERATOR: Final = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 _SCHEDULERS: Final = ("anyio.", "asyncio.", "concurrent.futures.", "threading", "trio.")
 """Modules whose frames run the code of many blocks."""
+_HANDLES: Final = "konductor_core.handles._sync"
+_WITH: Final = bytes(
+    opcode.opmap[name] for name in (("BEFORE_WITH",) if "BEFORE_WITH" in opcode.opmap else ("COPY", "LOAD_SPECIAL"))
+)
+"""The instructions with which a `with` statement begins."""
+
+
+def is_for_block() -> bool:
+    """Return whether the lease that is being acquired goes to a `with` statement, a guard, `lead` or a once's `run`.
+
+    These refer to the lease for as long as they need it. If nothing refers to it, an exception has therefore come
+    between the acquire and the block. A program that acquires a lease by itself may drop it, and still rely on it.
+    """
+    frame = sys._getframe(1)  # noqa: SLF001 - documented
+    while frame.f_back and frame.f_globals.get("__package__") == _HANDLES:
+        if frame.f_code.co_name in {"_lease_for_block", "lead", "run"}:
+            return True
+        frame = frame.f_back
+    if frame.f_globals.get("__name__") == "konductor_core.handles.lease":  # a guard
+        return True
+    next_instructions = frame.f_code.co_code[frame.f_lasti + 2 : frame.f_lasti + 42 : 2]
+    return next_instructions.lstrip(b"\0").startswith(_WITH)  # the zeros are inline caches
 
 
 def _callers() -> Iterator[_Frame]:
@@ -53,6 +77,9 @@ class Blocks(Generic[H]):
         self._doubted: set[H] = set()
         self._unknown_ends = 0
         self._lock = threading.RLock()
+
+    def __reduce__(self) -> tuple[type, tuple[()]]:
+        return Blocks, ()  # a copy has no open blocks
 
     def enter(self, lease: H) -> H:
         """Note the lease of a new block, and return it."""

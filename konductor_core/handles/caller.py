@@ -12,6 +12,7 @@ from konductor_core.values import process
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
 from konductor_core.values.guests import USER_PREFIX, holder_in
+from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.names import check_count, check_holder, check_priority
 from konductor_core.values.participants import COPY, Participant
 
@@ -156,7 +157,8 @@ def _user() -> str:
 
     try:
         return check_holder(getuser(), "user")
-    except (InvalidInput, KeyError, OSError):
+    except (InvalidInput, KeyError, OSError) as error:
+        reraise_interruption(error)
         return str(os.getuid())
 
 

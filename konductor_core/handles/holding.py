@@ -8,6 +8,7 @@ from copy import copy
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, overload
 
+from konductor_core.flows.leases import expiry_reason
 from konductor_core.handles.caller import lease_ttl_ms
 from konductor_core.values import process
 from konductor_core.values.clock import boot_id, boottime
@@ -37,6 +38,14 @@ class Holding:
     limit = inf
     _driver: Any
     _hold: Hold
+    _early = 0.0
+    _renewing = False
+    _is_given_up = False
+    """True once the program has begun to release it. Nothing renews or watches it then."""
+    _has_lapsed = False
+    """True if `lost` was set because a lease without renewals has reached its deadline. It can still be renewed."""
+    _group_lost: Any = None
+    """The event of the leases that were acquired together with this one."""
     _released = False
     _released_early = False
     """True if the caller has released it before the end of its block, which then has nothing to do."""
@@ -79,7 +88,7 @@ class Holding:
     @property
     def reason(self) -> str:
         """The reason why the lease was lost; empty while it is held."""
-        return self._hold.reason
+        return self._hold.reason or (expiry_reason(self._hold) if self._has_lapsed else "")
 
     @property
     def is_ours(self) -> bool:
@@ -91,6 +100,22 @@ class Holding:
         if ttl is None:
             return None
         return lease_ttl_ms(ttl, endless=not self.ttl_ms or bool(process.owner(os.environ).uid))
+
+    def _expire(self) -> None:
+        """Set `lost`, because the deadline has passed."""
+        if self._is_given_up or self._hold.reason:
+            return
+        if self._renewing or self._hold.is_claim:
+            self._lose(expiry_reason(self._hold, self._early), tell=True)
+        else:
+            self._has_lapsed = True
+            self._set_lost()
+
+    def _lose(self, reason: str, *, tell: bool = False) -> None:
+        raise NotImplementedError
+
+    def _set_lost(self) -> None:
+        raise NotImplementedError
 
     def _noted(self, released: Released) -> Released:
         """Note the answer to a release, and return it."""

@@ -2,33 +2,44 @@
 
 from __future__ import annotations
 
-import _thread
 import asyncio
 import inspect
 import sys
 import threading
+import weakref
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
 from contextlib import suppress
 from functools import wraps
 from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
 
-from konductor_core.drivers.threads import Flag, poll, refuse_async
+from konductor_core.drivers.threads.poller import poll
+from konductor_core.drivers.threads.runtime import Flag, check_callback, spawn
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows import leases, permits
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
-from konductor_core.handles.blocks import Blocks, is_last_block, note_block
+from konductor_core.handles.blocks import Blocks, is_for_block, is_last_block, note_block
 from konductor_core.handles.holding import Holding, Limited
 from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import tolerate
 
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from konductor_core.drivers.sync import Driver
-    from konductor_core.flows.permits import AcquireRequest, Hold, Released
+    from konductor_core.drivers._sync.driver import Driver
+    from konductor_core.flows.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
-__all__ = ["Guard", "Lease", "check_callback", "confirms_itself", "even_if_interrupted", "serve_until_lost", "withdraw"]
+__all__ = [
+    "Guard",
+    "Guarded",
+    "Lease",
+    "check_callback",
+    "confirms_itself",
+    "even_if_interrupted",
+    "is_for_block",
+    "serve_until_lost",
+]
 
 HEADSTART: Final = 0.5
 """Seconds before the first renewal of a lease at which its thread starts, at the latest a poll later."""
@@ -36,13 +47,6 @@ HEADSTART: Final = 0.5
 P = ParamSpec("P")
 T = TypeVar("T")
 L = TypeVar("L", bound=Limited)
-
-
-def withdraw(driver: Driver, request: AcquireRequest, error: BaseException) -> None:
-    """Cancel a request that a signal's exception interrupted, also outside its flow."""
-    if not request.cancelled and not isinstance(error, KonductorError | GeneratorExit):
-        with suppress(KonductorError):
-            driver.call(request.cancel("cancelled"))
 
 
 def even_if_interrupted(method: Callable[Concatenate[L, P], T]) -> Callable[Concatenate[L, P], T]:
@@ -67,11 +71,6 @@ def even_if_interrupted(method: Callable[Concatenate[L, P], T]) -> Callable[Conc
     return run
 
 
-def check_callback(function: object, name: str) -> None:
-    """Raise `TypeError` for a callback that this kind of lease cannot call."""
-    refuse_async(function, name)
-
-
 def confirms_itself(*, renewing: bool) -> bool:
     """Return whether a lease confirms its own grant, so that the caller can begin before that."""
     return renewing
@@ -85,6 +84,7 @@ class Lease(Holding):
     """
 
     _driver: Driver
+    _renewal: _Renewal | None = None
 
     def __init__(
         self,
@@ -95,23 +95,33 @@ class Lease(Holding):
         at_once: bool = False,
         early: float = 0.0,
         on_lost: Callable[[Lease], object] | None = None,
+        scoped: bool = False,
     ) -> None:
         self._driver = driver
         self._hold = hold
         self._on_lost = on_lost
         self._early = early
+        self._is_scoped = scoped
         self._lock = threading.RLock()  # a signal handler may renew during a renewal
         self._renewing = renewing
-        self._renewal: _Renewal | None = None
         if renewing:
             self._start_renewal(at_once=at_once)
 
     @property
     def lost(self) -> threading.Event:
-        """Set once the lease is known to be lost."""
+        """Set once Redis has ended the lease, and at the latest at its deadline."""
         self._hold.check_process()
-        found: threading.Event | None = self.__dict__.get("_lost")
-        return found or self.__dict__.setdefault("_lost", threading.Event())
+        if self._hold.has_expired(boottime()):
+            self._expire()
+        elif self._renewal is None:
+            with tolerate(RuntimeError):  # no thread can start
+                self._start_renewal()
+        return self._event
+
+    @property
+    def _event(self) -> threading.Event:
+        event: threading.Event | None = self.__dict__.get("_lost")
+        return event or self.__dict__.setdefault("_lost", threading.Event())
 
     def renew(self, ttl: Duration | None = None) -> Self:
         """Renew the lease. A `ttl` replaces its TTL, also for later renewals. Raises `LeaseLost`.
@@ -122,13 +132,20 @@ class Lease(Holding):
         ttl_ms = self._new_ttl_ms(ttl)
         with self._lock:
             try:
-                self._end_renewal()
-                self._driver.run(leases.prolong(self._hold, ttl_ms))
-            except LeaseLost:
-                self._lose(leases.ENDED)
+                try:
+                    if self._renewal is not None:
+                        self._renewal.pause()  # with another TTL, its call could arrive last
+                    self._driver.run(leases.prolong(self._hold, ttl_ms))
+                except LeaseLost:
+                    self._lose(leases.ENDED)
+                    raise
+                if self._has_lapsed:
+                    self._has_lapsed = False
+                    self._event.clear()
+                self._resume_renewal()
+            except BaseException:
+                self._resume_renewal()
                 raise
-            finally:
-                self._start_renewal()
         return self
 
     @even_if_interrupted
@@ -146,39 +163,45 @@ class Lease(Holding):
     def _give_up(self) -> None:
         """Stop renewing in the background."""
         self._hold.check_process()
-        self._renewing = False
+        self._is_given_up, self._renewing = True, False
         if self._renewal is not None:
             self._renewal.stop()
+
+    def _resume_renewal(self) -> None:
+        if self._renewing or self._renewal is not None:
+            self._start_renewal()
 
     def _start_renewal(self, *, at_once: bool = False) -> None:
-        if self._renewing and self._hold.ttl_ms and not self._hold.reason and not sys.is_finalizing():
-            if self._renewal is not None:
-                self._renewal.stop()
-            begin = 0.0 if at_once else leases.first_renewal(self._hold) - HEADSTART
-            self._renewal = _Renewal(lambda renewal: self._keep(renewal, at_once=at_once), begin, self._hold)
-
-    def _end_renewal(self) -> None:
-        """Stop the background renewal and wait for its call: with another TTL it could arrive last."""
+        """Watch the deadline from now on, and renew the lease if the program has asked for that."""
+        hold = self._hold
         if self._renewal is not None:
             self._renewal.stop()
-            self._renewal.join()
+        if self._is_given_up or hold.reason or hold.is_start or sys.is_finalizing():
+            return
+        self._renewal = _Renewal(self, at_once=at_once)
+        if hold.ttl_ms or self._is_scoped:
+            self._renewal.start()
 
-    def _keep(self, renewal: _Renewal, *, at_once: bool) -> None:
-        reason = "the thread that renewed it has failed"
+    def _lose(self, reason: str, *, tell: bool = False) -> None:
+        """Note the loss. With `tell`, call `on_lost` once, in a thread of its own."""
+        is_new, self._hold.reason, self._hold.deadline = not self._hold.reason, self._hold.reason or reason, -inf
+        if self._renewal is not None:
+            self._renewal.stop()
+        self._set_lost()
+        if tell and is_new and self._on_lost is not None and not spawn(self._call_on_lost):
+            self._call_on_lost()
+
+    def _set_lost(self) -> None:
+        self._event.set()
+        if self._group_lost is not None:
+            self._group_lost.set()
+
+    def _call_on_lost(self) -> None:
         try:
-            flow = leases.keep_renewed(self._hold, at_once=at_once, early=self._early)
-            reason = self._driver.run(flow, stop=renewal.stopped)
-        finally:
-            lost = bool(reason) and self._renewing and not renewal.stopped.is_set()
-            if lost:
-                self._lose(reason)
-            renewal.ended.set()
-            if lost and self._on_lost is not None and inspect.iscoroutine(result := self._on_lost(self)):
+            if self._on_lost is not None and inspect.iscoroutine(result := self._on_lost(self)):
                 asyncio.run(result)  # a plain function has returned it, so it could not be refused
-
-    def _lose(self, reason: str) -> None:
-        self._hold.reason, self._hold.deadline = reason, -inf
-        self.lost.set()
+        except Exception:  # noqa: BLE001 - the caller may be the thread that watches all leases
+            sys.excepthook(*sys.exc_info())
 
     def __enter__(self) -> Self:
         self._released_early = False
@@ -205,53 +228,70 @@ class Lease(Holding):
 
 
 class _Renewal:
-    """A thread that renews a lease until it is told to stop or the lease is lost.
+    """Watches the deadline of a lease, and starts a thread that renews it until it is told to stop.
 
-    It starts at `begin`, a moment of the boot clock: most leases are released before that. The interpreter stops it at
-    exit.
+    That thread starts shortly before the first renewal: most leases are released before that. The interpreter stops it
+    at exit. A lease for a block is referred to weakly, and released if nothing else refers to it: see `is_for_block`.
     """
 
-    def __init__(self, keep: Callable[[_Renewal], None], begin: float, hold: Hold) -> None:
-        self.stopped, self.ended = Flag(), Flag()
-        self._begin, self._hold = begin, hold
-        self._keep = [keep]  # taken by whichever comes first: the start or the end
-        if not self._has_begun():
-            poll(self._has_begun)
+    def __init__(self, lease: Lease, *, at_once: bool) -> None:
+        self._lease: Callable[[], Lease | None] = weakref.ref(lease) if lease._is_scoped else lambda: lease  # noqa: SLF001
+        self._driver, self._hold, self._at_once = lease._driver, lease._hold, at_once  # noqa: SLF001
+        self._watchdog = leases.Watchdog(self._hold, lease._early)  # noqa: SLF001
+        self._is_over = False
+        self._stopped, self.ended = Flag(), Flag()
+        self._begin = 0.0 if at_once else leases.first_renewal(self._hold) - HEADSTART
+        self._needs_thread, self._has_thread = lease._renewing and self._hold.ttl_ms > 0, False  # noqa: SLF001
 
-    def _has_begun(self) -> bool:
-        """Start the thread if it is time; return whether it needs no start any more."""
-        if self.stopped.is_set():
-            return True
-        if boottime() < self._begin:
-            return False
-        with suppress(IndexError):
-            keep = self._keep.pop()
-            try:
-                _thread.start_new_thread(keep, (self,))  # a signal can break the start of a `threading.Thread`
-            except RuntimeError:  # there are too many threads
-                if boottime() < self._hold.deadline:
-                    self._keep.append(keep)
-                    return False
-                keep(self)  # it only notes the loss
-        return True
+    def start(self) -> None:
+        """Begin to watch. Raises `RuntimeError` if no thread can start."""
+        due = self._watchdog.check(boottime()) or 0.0
+        poll(self._check, min(due, self._begin) if self._needs_thread else due)
 
     def stop(self) -> None:
-        """Tell it to stop."""
-        self.stopped.set()
+        """Neither renew nor watch the lease any more."""
+        self._is_over = True
+        self._stopped.set()
 
-    def join(self) -> None:
-        """Wait until it has stopped. Returns at once while the interpreter exits."""
+    def pause(self) -> None:
+        """Stop renewing, and wait for the last call unless the interpreter exits. The deadline is still watched."""
+        self._stopped.set()
+        if self._has_thread and not sys.is_finalizing():
+            self.ended.wait()
+
+    def _check(self) -> float | None:
+        if self._is_over:
+            return None
+        lease, now = self._lease(), boottime()
+        if lease is None:
+            self.stop()
+            spawn(self._release)
+            return None
+        if (due := self._watchdog.check(now)) is None:
+            lease._expire()  # noqa: SLF001
+        elif self._needs_thread and now >= self._begin:
+            self._needs_thread = not spawn(self._renew)
+        return due
+
+    def _renew(self) -> None:
+        self._has_thread = True  # before the flow looks at the flag that `pause` sets
+        reason = "the thread that renewed it has failed"
         try:
-            self._keep.pop()
+            reason = self._driver.run(leases.keep_renewed(self._hold, at_once=self._at_once), stop=self._stopped)
+        finally:
             self.ended.set()
-        except IndexError:
-            if not sys.is_finalizing():
-                self.ended.wait()
+            if reason and not self._stopped.is_set() and (lease := self._lease()):
+                lease._lose(reason, tell=True)  # noqa: SLF001
+
+    def _release(self) -> None:
+        if is_last_block(self._hold):
+            with suppress(KonductorError):  # the TTL ends it
+                Lease(self._driver, self._hold).release()
 
 
 def serve_until_lost(serve: Callable[[Lease], T], lease: Lease) -> T | None:
     """Call `serve` with the lease and return its result, or None if it has found the lease lost."""
-    refuse_async(serve, "serve")
+    check_callback(serve, "serve")
     try:
         return serve(lease)
     except LeaseLost:
@@ -260,7 +300,53 @@ def serve_until_lost(serve: Callable[[Lease], T], lease: Lease) -> T | None:
         return None
 
 
-class Guard:
+class Guarded:
+    """A context manager whose blocks each hold a lease."""
+
+    def _lease_for_block(self) -> Lease:
+        raise NotImplementedError
+
+    @property
+    def _blocks(self) -> Blocks[Lease]:
+        blocks: Blocks[Lease] | None = self.__dict__.get("_open_blocks")
+        return blocks or self.__dict__.setdefault("_open_blocks", Blocks())
+
+    def __enter__(self) -> Lease:
+        lease = None
+        try:
+            lease = self._lease_for_block()
+            return self._blocks.enter(lease.__enter__())
+        except BaseException as error:
+            if lease is not None:
+                self._leave(lease, type(error), error, None)
+            raise
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        lease, is_known = None, False
+        try:
+            lease, is_known = self._blocks.ending(), True
+            self._leave(lease, kind, error, trace)
+        except KonductorError:
+            raise
+        except BaseException:  # a signal's exception; only the end of an unknown block must not be counted twice
+            if lease is not None or not is_known:
+                with suppress(KonductorError):
+                    self._leave(lease or self._blocks.ending(), kind, error, trace)
+            raise
+
+    def _leave(self, lease: Lease | None, kind: type[BaseException] | None, *error: object) -> None:
+        try:
+            if lease is not None:
+                lease.__exit__(kind, *error)
+        finally:
+            for other in self._blocks.end(lease):
+                with suppress(KonductorError):  # its block has ended before; the TTL frees it
+                    other.__exit__(None, None, None)
+
+
+class Guard(Guarded):
     """Holds a renewed lease during a `with` block, or during each call of a decorated function or generator.
 
     Threads may share it, and blocks may be nested. Each block has its own lease, unless a holder is named: then the
@@ -270,7 +356,6 @@ class Guard:
     def __init__(self, take: Callable[..., Lease], acquire: Mapping[str, Any]) -> None:
         self._take = take
         self._acquire = {"renew": True, **acquire}
-        self._blocks: Blocks[Lease] = Blocks()
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
         """Hold a lease while the function runs, or a generator from its first value to its end.
@@ -301,27 +386,8 @@ class Guard:
 
         return cast("Callable[P, T]", generate if any(map(inspect.isgeneratorfunction, forms)) else call)
 
-    def __enter__(self) -> Lease:
-        return self._blocks.enter(self._take(**self._acquire).__enter__())
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        lease = None
-        try:
-            if lease := self._blocks.ending():
-                lease.__exit__(kind, error, trace)
-        except KonductorError:
-            raise
-        except BaseException:  # a signal's exception, perhaps raised before the lease's `__exit__` began
-            if lease := lease or self._blocks.ending():
-                with suppress(KonductorError):
-                    lease.__exit__(kind, error, trace)
-            raise
-        finally:
-            for other in self._blocks.end(lease):
-                with suppress(KonductorError):  # its block has ended before; the TTL frees it
-                    other.__exit__(None, None, None)
+    def _lease_for_block(self) -> Lease:
+        return self._take(**self._acquire)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Guard, (self._take, self._acquire)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from weakref import WeakKeyDictionary
 from zlib import crc32
 
+from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.process import random_suffix, read
 
 if TYPE_CHECKING:
@@ -86,7 +87,8 @@ def has_ended(name: str) -> bool:
         os.kill(pid, 0)
     except ProcessLookupError:
         return True
-    except OSError:  # another user's process, which /proc may hide
+    except OSError as error:  # another user's process, which /proc may hide
+        reraise_interruption(error)
         return False
     return bool(start)  # it was visible before, so it is a zombie
 
@@ -112,7 +114,8 @@ def _ask_ps(pid: int) -> _Process | None:
         line = subprocess.run(ask, env={**os.environ, "LC_ALL": "C", "TZ": "UTC"}, capture_output=True, check=True)  # noqa: S603
         parent, *start, program = line.stdout.decode(errors="replace").split(maxsplit=6)
         started = timegm(strptime(" ".join(start), "%a %b %d %H:%M:%S %Y"))
-    except (OSError, subprocess.SubprocessError, ValueError):
+    except (OSError, subprocess.SubprocessError, ValueError) as error:
+        reraise_interruption(error)
         return None
     return _Process(pid, int(parent), program.strip().rpartition("/")[2], started)
 
@@ -129,7 +132,8 @@ def _is_substitution(process: _Process) -> bool:
             for file in os.scandir(f"{above}/fd")
             if not file.stat(follow_symlinks=False).st_mode & S_IWUSR  # the other end has the same name
         }
-    except OSError:
+    except OSError as error:
+        reraise_interruption(error)
         return False
     return output.startswith("pipe:") and output in read_by_parent
 
@@ -140,7 +144,8 @@ def _is_reaper(process: _Process) -> bool:
         return True
     try:
         return process.pid == 1 and os.getsid(0) != os.getsid(1)
-    except OSError:
+    except OSError as error:
+        reraise_interruption(error)
         return True
 
 
@@ -148,6 +153,7 @@ def _machine() -> str:
     """Return an ID of this boot and process namespace. Without /proc, start times already differ between boots."""
     try:
         place = read("/proc/sys/kernel/random/boot_id") + os.readlink("/proc/self/ns/pid")  # noqa: PTH115 - as above
-    except OSError:
+    except OSError as error:
+        reraise_interruption(error)
         place = os.uname().nodename
     return f"{crc32(place.encode()):x}"

@@ -20,10 +20,11 @@ from konductor_core.values import process
 from konductor_core.values.durations import to_ms
 from konductor_core.values.names import check_count, check_holder, check_key, check_namespace
 
-__all__ = ["DEFAULT_URL", "IN_CLUSTER_URL", "SOURCES", "Route", "Settings"]
+__all__ = ["DEFAULT_RETRIES", "DEFAULT_URL", "IN_CLUSTER_URL", "SOURCES", "Route", "Settings"]
 
 IN_CLUSTER_URL: Final = "rediss://konductor-redis.konductor-system.svc:6380/0"
 DEFAULT_URL: Final = "redis://localhost:6379/0"
+DEFAULT_RETRIES: Final = 5
 
 _Reader = Callable[[object, str], object]
 """Converts a value of a flag, a variable or the file. The text names its source in errors."""
@@ -138,6 +139,7 @@ SOURCES: Final[dict[str, tuple[str, _Reader]]] = {
     "min_replicas": ("KONDUCTOR_MIN_REPLICAS", _number(100)),
     "connect_timeout_ms": ("KONDUCTOR_CONNECT_TIMEOUT", _duration),
     "socket_timeout_ms": ("KONDUCTOR_SOCKET_TIMEOUT", _duration),
+    "call_timeout_ms": ("KONDUCTOR_CALL_TIMEOUT", _duration),
     "retries": ("KONDUCTOR_RETRIES", _number(100)),
     "timeout_ms": ("KONDUCTOR_TIMEOUT", _limit),
     "output": ("KONDUCTOR_OUTPUT KONCLI_OUTPUT", _OUTPUT),
@@ -165,7 +167,8 @@ class Settings(NamedTuple):
     replace parts of the URL. `min_replicas` replicas must acknowledge a grant. After a lost connection, a command is
     retried `retries` times. `timeout_ms` limits koncli's waits without `--timeout`. Only koncli reads `context`,
     `output`, `log_level` and `no_color`, and sets `route`, which its blocking client uses. `url_from` names the flag,
-    variable or file of the URL, and is empty for the default one. `docs/library.md` describes each setting.
+    variable or file of the URL, and is empty for the default one. `docs/library.md` describes each setting,
+    and how `call_timeout_ms` follows from the others.
     """
 
     redis_url: str
@@ -189,11 +192,12 @@ class Settings(NamedTuple):
     min_replicas: int = 0
     connect_timeout_ms: int = 5_000
     socket_timeout_ms: int = 10_000
-    retries: int = 5
+    retries: int = DEFAULT_RETRIES
     timeout_ms: int | None = None
     output: str = "text"
     log_level: str = "warning"
     no_color: bool = False
+    call_timeout_ms: int | None = None
 
     def __repr__(self) -> str:
         """Leave out the passwords: an error may show this text."""
@@ -212,9 +216,15 @@ class Settings(NamedTuple):
         )
 
     @classmethod
-    def load(cls, flags: Mapping[str, object] | None = None, env: Mapping[str, str] = os.environ) -> Settings:
+    def load(
+        cls,
+        flags: Mapping[str, object] | None = None,
+        env: Mapping[str, str] = os.environ,
+        ignore: tuple[str, ...] = (),
+    ) -> Settings:
         """Return the settings. `flags` has a value for each field, or None if the flag was not given.
 
+        Fields that begin with one of `ignore` are read neither from variables nor from the file.
         Raises `InvalidInput` for a bad value, with the name of its flag, variable or file.
         """
         given = {name: value for name, value in (flags or {}).items() if value is not None}
@@ -225,6 +235,8 @@ class Settings(NamedTuple):
             variable = next((each for each in variables.split() if env.get(each)), None)
             if name in given:
                 source, value = f"--{dashed}", given.pop(name)
+            elif name.startswith(ignore):
+                continue
             elif variable:
                 source, value = variable, env[variable]
             elif dashed in file:

@@ -13,6 +13,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.settings.config import IN_CLUSTER_URL
 from konductor_core.settings.redis_url import parse_redis_url
 from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
     from konductor_core.settings.config import Settings
@@ -81,7 +82,8 @@ def _read(directory: str, name: str) -> str:
     try:
         with open(os.path.join(directory, name), encoding="utf-8") as file:  # noqa: PTH118, PTH123 - pathlib is slow to import
             return file.read()
-    except (OSError, UnicodeDecodeError):
+    except (OSError, UnicodeDecodeError) as error:
+        reraise_interruption(error)
         return ""
 
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_2c86808ab5"
+NAME: Final = "konductor_db7cba8057"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -51,8 +51,8 @@ OPERATIONS: Final = (
     "waitgroup_wait",
 )
 SOURCE: Final = """\
-#!lua name=konductor_2c86808ab5
-local LIBRARY = 'konductor_2c86808ab5'
+#!lua name=konductor_db7cba8057
+local LIBRARY = 'konductor_db7cba8057'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -2774,6 +2774,16 @@ local forget_waiter, leave_queue, read_request = lib.requests.forget_waiter, lib
   lib.requests.read_request
 local shares = lib.shares.shares
 local serve = lib.turns.serve
+local function open_items(asked)
+  for i, item in ipairs(asked.items) do
+    if OBJECTS[item.id] then
+      error('KONDUCTOR ' .. item.id .. ' is named twice')
+    end
+    item.object = i == 1 and object_of_key() or object_named(item.id)
+    keys.follow(item.object, MAKES, lifecycle)
+    item.id = item.object.id
+  end
+end
 local function read_arguments()
   check_count((#ARGV - 7) / 2)
   local asked = {
@@ -2784,13 +2794,18 @@ local function read_arguments()
   for i = 11, #ARGV, 2 do
     asked.items[#asked.items + 1] = {id = ARGV[i - 1], permits = whole(i, 'permits', 1)}
   end
-  for i, item in ipairs(asked.items) do
-    if OBJECTS[item.id] then
-      error('KONDUCTOR ' .. item.id .. ' is named twice')
+  if #asked.items == 1 then
+    open_items(asked)
+  else
+    local is_open, refusal = pcall(open_items, asked)
+    if not is_open then
+      for i = 1, #OBJECTS do
+        if OBJECTS[i].changed then
+          conclude(OBJECTS[i]) -- a key that was created before the refusal gets its TTL
+        end
+      end
+      error(refusal, 0)
     end
-    item.object = i == 1 and object_of_key() or object_named(item.id)
-    keys.follow(item.object, MAKES, lifecycle)
-    item.id = item.object.id
   end
   use_reservation(asked)
   return asked
@@ -4608,6 +4623,7 @@ local change, clear_fields, finish, tell_progress = lib.latch.change, lib.latch.
 local latch_for = lib.latch_lifecycle.latch_for
 local notes = lib.notes.notes
 local participants = lib.participants.participants
+local memory_key = lib.retries.memory_key
 local function withdraw(object, who)
   local was_counted = call('ZREM', object.arrivals, who.id) == 1
   call('ZREM', object.cycles, who.id, who.uid)
@@ -4636,6 +4652,9 @@ operation('barrier_withdraw', FREES, function()
     or pod == '' and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
   if is_present then
     withdraw(object, who)
+  end
+  if (ARGV[6] or '') ~= '' then
+    try('SET', memory_key(object, ARGV[6]), 'absent' .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
   end
   finish(object)
   return {is_present and 'left' or 'unchanged', until_moment(deadline(object))}

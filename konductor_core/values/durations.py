@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.duration_text import EXAMPLES, nanoseconds
+from konductor_core.values.interruptions import reraise_interruption
 
 __all__ = [
     "BLOCKED_AFTER",
@@ -163,6 +164,7 @@ def _parse(text: str, what: str) -> int:
     try:
         return -(-nanoseconds(text) // 1_000_000)
     except ValueError as error:
+        reraise_interruption(error)
         raise InvalidInput(f"{what} {quoted(text)} {error}") from None
 
 
@@ -170,7 +172,8 @@ def is_duration(text: str) -> bool:
     """Tell if a text has the form of a duration."""
     try:
         nanoseconds(text)
-    except ValueError:
+    except ValueError as error:
+        reraise_interruption(error)
         return False
     return True
 

@@ -7,6 +7,7 @@ import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.values.guests import USER_PREFIX, listed
+from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.names import check_holder, check_namespace
 
 if TYPE_CHECKING:
@@ -147,5 +148,6 @@ def read(path: str) -> str:
     try:
         with open(path, encoding="utf-8", errors="replace") as file:  # noqa: PTH123 - pathlib is slow to import
             return file.read()
-    except OSError:
+    except OSError as error:
+        reraise_interruption(error)
         return ""

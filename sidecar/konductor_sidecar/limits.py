@@ -7,7 +7,8 @@ from functools import partial
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from konductor_core.drivers.threads import call_with_timeout
+from konductor_core.drivers.threads.runtime import Background
+from konductor_core.values.clock import boottime
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -19,7 +20,7 @@ T = TypeVar("T")
 
 def in_time(seconds: float, call: Callable[[], T]) -> T:
     """Return the result of a call. Raises what it raises, and `TimeoutError` after `seconds`."""
-    return call_with_timeout(call, seconds)
+    return Background().within(boottime() + seconds, call, timeout=lambda: TimeoutError("no answer in time"))
 
 
 def all_in_time(seconds: float, calls: Sequence[Callable[[], Any]]) -> list[object]:

@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING
 import pytest
 from redis.exceptions import InvalidResponse, NoPermissionError, RedisError
 
-from konductor_core.drivers.connection import Connection
 from konductor_core.drivers.credentials import of_server
-from konductor_core.drivers.failures import Attempts, is_full
+from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.options import options_of
+from konductor_core.drivers.retries import Attempts
+from konductor_core.drivers.threads.connection import Connection
+from konductor_core.drivers.topology.pools import check_open_files
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
 from tests.support.certificates import Authority
@@ -31,10 +33,10 @@ def test_a_reply_that_comes_after_a_timeout_can_still_be_read(tmp_path: Path) ->
         listener.bind(path)
         listener.listen()
         connection = Connection(options_of(settings, settings.redis, of_server(settings)), path)
-        connection.open()
+        connection.open(30)
         with listener.accept()[0] as server:
             server.sendall(b"$5\r\nhe")
-            with pytest.raises(TimeoutError):
+            with pytest.raises(RedisError, match="timed out"):
                 connection.read(0.001)
             server.sendall(b"llo\r\n")
             assert connection.read() == "hello"
@@ -48,7 +50,7 @@ def test_a_full_server_is_recognised_also_if_it_has_closed_before_the_first_comm
     settings = Settings.load({"redis_url": f"unix://{path}"})
     with socket.create_server(path, family=socket.AF_UNIX) as listener:
         connection = Connection(options_of(settings, settings.redis, of_server(settings)), path)
-        connection.open()
+        connection.open(30)
         with listener.accept()[0] as server:
             server.sendall(b"-ERR max number of clients reached\r\n")
         with pytest.raises((OSError, RedisError)) as caught:
@@ -69,7 +71,7 @@ def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path
             {"redis_url": f"rediss://localhost:{port}", "redis_ca_file": str(authority.certificate)}
         )
         connection = Connection(options_of(settings, settings.redis, of_server(settings)), ("localhost", port))
-        connection.open()
+        connection.open(30)
         with accepted.result():  # the server has sent session tickets, which are not read yet
             connection.shut_down()
             with pytest.raises((RedisError, OSError)):  # an end of file, or since Python 3.13 a reset
@@ -83,7 +85,7 @@ def test_a_reply_with_a_malformed_number_is_refused(tmp_path, data):
     settings = Settings.load({"redis_url": f"unix://{path}"})
     with socket.create_server(path, family=socket.AF_UNIX) as listener:
         connection = Connection(options_of(settings, settings.redis, of_server(settings)), path)
-        connection.open()
+        connection.open(30)
         with listener.accept()[0] as server:
             server.sendall(data)
             with pytest.raises(InvalidResponse):
@@ -96,3 +98,10 @@ def test_chance_does_not_use_up_the_retries_at_once(monkeypatch, chance, seconds
     monkeypatch.setattr("random.random", lambda: chance)
     attempts, error = Attempts(5), NoPermissionError("function|load")
     assert sum(attempts.pause(error, Unavailable("x", passing=True)) for _ in range(5)) == pytest.approx(seconds)
+
+
+def test_the_last_files_are_left_to_the_program(monkeypatch):
+    monkeypatch.setattr("resource.getrlimit", lambda _: (1, 1))
+    with pytest.raises(RedisError) as caught:
+        check_open_files()
+    assert is_full(caught.value)

@@ -7,10 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import redis
 import redis.asyncio
+import valkey
+import valkey.asyncio
 
 from konductor_core import AsyncKonductor, InvalidInput, Konductor, Unavailable
 from tests.deployments.tour import TEAM, tour, tour_async, use_async
 from tests.support.clusters import ClusterSet
+from tests.support.proxy import Proxy
 from tests.support.sentinels import SERVICE, SentinelSet
 from tests.support.servers import free_port, until
 from tests.support.topologies import PASSWORD, TcpServer, TenantServer, TlsServer
@@ -119,6 +122,7 @@ def test_a_handle_of_a_client_can_be_pickled(any_server):
 def test_variables_do_not_redirect_a_client(any_server, monkeypatch):
     monkeypatch.setenv("KONDUCTOR_REDIS_URL", f"redis://127.0.0.1:{free_port()}")
     monkeypatch.setenv("KONDUCTOR_REDIS_PASSWORD", "of another server")
+    monkeypatch.setenv("KONDUCTOR_REDIS_PASSWORD_FILE", "/does/not/exist")
     with Konductor(redis.Redis.from_url(any_server.url)) as k:
         assert k.objects() == []
 
@@ -164,3 +168,69 @@ def test_an_unreachable_node_of_a_cluster_is_named_by_its_own_address(made, monk
         k.objects()
     with pytest.raises(Unavailable, match=message):
         asyncio.run(in_asyncio())
+
+
+class Counting:
+    """A mixin for connections."""
+
+    made = 0
+
+    def __init__(self, **arguments):
+        super().__init__(**arguments)
+        Counting.made += 1
+
+
+class CountingConnection(Counting, redis.sentinel.SentinelManagedConnection):
+    pass
+
+
+def test_the_client_of_a_sentinel_is_only_a_description(made):
+    servers = made(SentinelSet, "valkey")
+    with Proxy(servers.sentinel) as silent:
+        silent.freeze()
+        hosts = [("127.0.0.1", silent.port), ("127.0.0.1", servers.sentinel.port)]
+        client = redis.Sentinel(hosts, socket_timeout=3600).master_for(SERVICE, connection_class=CountingConnection)
+        before = Counting.made
+        with pickle.loads(pickle.dumps(Konductor(client))) as k:
+            assert k.objects() == []
+        assert Counting.made > before
+    shared = AsyncKonductor(redis.asyncio.Sentinel(hosts[1:]).master_for(SERVICE))
+    assert [asyncio.run(shared.objects()) for _ in range(2)] == [[], []]
+
+
+def test_each_address_that_a_cluster_announces_is_remapped_once(cluster):
+    ports = [node.port for node in cluster.nodes]
+    remapped = []
+
+    def remap(address):
+        remapped.append(address[1])
+        return address
+
+    with redis.RedisCluster("127.0.0.1", ports[0], address_remap=remap) as client, Konductor(client) as k:
+        remapped.clear()
+        k.objects()
+        assert sorted(remapped) == sorted(ports)
+    with redis.RedisCluster("127.0.0.1", ports[0]) as client, pickle.loads(pickle.dumps(Konductor(client))) as k:
+        k.mutex("pickled").define()
+        assert k.mutex("pickled").delete()
+
+
+@pytest.mark.extended
+def test_the_connections_of_a_client_share_one_tls_context(made):
+    with Konductor(redis.Redis.from_url(made(TlsServer, "redis").url)) as k:
+        pool = k.driver.servers.owner("").pool
+        first, second = (pool.borrow_new(float("inf")) for _ in range(2))
+        assert first._socket.context is second._socket.context
+        pool.release(first)
+        pool.release(second)
+
+
+def test_the_clients_of_valkey_py_work(made):
+    server, servers, cluster = made(TcpServer, "valkey"), made(SentinelSet, "valkey"), made(ClusterSet, "valkey")
+    tour(valkey.Valkey(port=server.port, password=PASSWORD))
+    tour_async(valkey.asyncio.Valkey(port=server.port, password=PASSWORD))
+    master = valkey.Sentinel([("127.0.0.1", servers.sentinel.port)]).master_for(SERVICE)
+    with valkey.ValkeyCluster("127.0.0.1", cluster.nodes[0].port) as of_cluster:
+        for client in (master, of_cluster):
+            with Konductor(client) as k:
+                assert k.objects() == []

@@ -9,11 +9,13 @@ nearly(30)                a deadline that is the least bit earlier: see `reliabl
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import pytest
 
-from konductor_core.flows.steps import Answer, Call, Clock, Report, Warn
+from konductor_core.errors import KonductorError
+from konductor_core.flows.steps import Answer, Call, Clock, Report, Undo, Warn
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -34,7 +36,8 @@ class Stage:
     """One flow, stopped at the step it waits for."""
 
     def __init__(self, flow: Flow[Any], now: float = 1000.0) -> None:
-        self._flow = flow
+        self._undos: list[Undo] = []
+        self._flow = self._undoing(flow)
         self.now = now
         self.said: list[str] = []
         self.warned: list[str] = []
@@ -43,13 +46,28 @@ class Stage:
         self.error: BaseException | None = None
         self.ended = False
         self._step: Step | None = None
-        self._go(flow.send, None)
+        self._go(self._flow.send, None)
+
+    def _undoing(self, flow: Flow[Any]) -> Flow[Any]:
+        """Run the flow, and after an exception the calls that undo it, as a driver does."""
+        try:
+            return (yield from flow)
+        except GeneratorExit:
+            raise
+        except BaseException as error:
+            for undo in reversed(self._undos):
+                if call := undo.call_for(error):
+                    with suppress(KonductorError):
+                        yield call
+            raise
 
     def _go(self, resume: Callable[[Any], Step], value: Any) -> None:
         self._step = None
         try:
             step = resume(value)
-            while isinstance(step, (Clock, Report, Warn)):
+            while isinstance(step, (Clock, Report, Undo, Warn)):
+                if isinstance(step, Undo):
+                    self._undos.append(step)
                 if isinstance(step, Warn):
                     self.warned.append(step.text)
                 if isinstance(step, Report):

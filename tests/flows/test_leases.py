@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core.errors import LeaseLost, NotFound, Unavailable
 from konductor_core.flows import permits
-from konductor_core.flows.leases import ENDED, RETRY, confirm, keep_renewed, prolong
+from konductor_core.flows.leases import ENDED, GRACE, RETRY, Watchdog, expiry_reason, keep_renewed, prolong
 from konductor_core.flows.permits import Hold, Released, renew
 from konductor_core.flows.steps import Answer, Call, Pause, Receive
 from konductor_core.storage.keys import ObjectKeys
@@ -49,6 +49,7 @@ def a_claim() -> Hold:
     """Return the hold of a grant to a waiter, whose confirmation was sent and whose claim window ends in 5 s."""
     hold = a_hold()
     hold.deadline, hold.confirmation = 1005.0, ["sent"]
+    hold.is_claim = True
     return hold
 
 
@@ -61,20 +62,20 @@ def test_a_lease_that_was_begun_with_a_claim_has_its_ttl_once_the_confirmation_i
     assert pause(stage) == nearly(10)
 
 
-def test_a_confirmation_without_an_answer_is_repeated_until_the_claim_window_ends() -> None:
+def test_a_confirmation_without_an_answer_is_repeated() -> None:
     hold = a_claim()
-    stage = Stage(confirm(hold))
+    stage = Stage(keep_renewed(hold, once=True))
     stage.fail(AWAY, after=1)
-    for _ in range(8):
-        assert stage.at(Call).args == ("a", 7, 30_000)
-        stage.fail(AWAY)
+    while not stage.ended:
         pause(stage)
-    stage.fail(AWAY)
+        if not stage.ended:
+            assert stage.at(Call).args == ("a", 7, 30_000)
+            stage.fail(AWAY)
     assert stage.result == "it could not be confirmed in time: Redis at x cannot be reached"
 
 
 def test_a_claim_that_redis_does_not_have_any_more_is_lost() -> None:
-    stage = Stage(confirm(a_claim()))
+    stage = Stage(keep_renewed(a_claim(), once=True))
     stage.answer(Answer(1000.0, ["lost", -1, "", 0, 0], 0, 1000.1))
     assert stage.result == ENDED
 
@@ -82,7 +83,7 @@ def test_a_claim_that_redis_does_not_have_any_more_is_lost() -> None:
 def test_a_claim_that_is_being_released_needs_no_confirmation() -> None:
     hold = a_claim()
     assert hold.take_confirmation() == "sent"
-    assert Stage(confirm(hold)).result == ""
+    assert Stage(keep_renewed(hold, once=True)).result == ""
 
 
 def test_a_late_answer_to_the_confirmation_does_not_shorten_a_lease_that_was_renewed_since() -> None:
@@ -103,7 +104,6 @@ def test_an_unanswered_renewal_to_another_ttl_leaves_the_earlier_deadline(own_ms
     hold.deadline = hold.deadline if own_ms else math.inf
     stage = Stage(prolong(hold, asked_ms))
     assert hold.deadline == nearly(deadline), "Redis may have the call already"
-    stage.fail(AWAY)
     stage.fail(AWAY)
     assert (stage.error, hold.deadline) == (AWAY, nearly(deadline))
 
@@ -130,7 +130,7 @@ def test_a_lease_that_redis_does_not_have_is_lost_immediately() -> None:
 
 
 @pytest.mark.parametrize("absent", [False, True])
-def test_renewals_are_retried_until_the_deadline_of_the_lease(*, absent: bool) -> None:
+def test_renewals_are_retried_while_one_of_them_may_have_kept_the_lease(*, absent: bool) -> None:
     stage = keeping()
     pause(stage)
     pauses = []
@@ -141,7 +141,7 @@ def test_renewals_are_retried_until_the_deadline_of_the_lease(*, absent: bool) -
         else:
             stage.fail(AWAY)
         pauses.append(pause(stage))
-    assert stage.now == nearly(1030)
+    assert 1059 < stage.now <= 1060
     assert max(pauses) == RETRY
     failure = "semaphore/x does not exist in namespace ns" if absent else AWAY.message
     assert stage.result == f"its TTL passed before it could be renewed: {failure}"
@@ -160,7 +160,7 @@ def test_a_lease_that_could_be_renewed_after_an_outage_is_kept() -> None:
     assert hold.deadline == nearly(1000 + 10 + 5 + 5 + RETRY + 30)
 
 
-def test_one_renewal_takes_at_most_a_third_of_the_ttl_and_ends_with_the_lease() -> None:
+def test_one_renewal_takes_at_most_a_third_of_the_ttl() -> None:
     stage = keeping(a_hold(ttl_ms=6_000))
     limits = []
     pause(stage)
@@ -168,8 +168,7 @@ def test_one_renewal_takes_at_most_a_third_of_the_ttl_and_ends_with_the_lease() 
         limits.append(stage.at(Call).seconds)
         stage.fail(AWAY, after=limits[-1])
         pause(stage)
-    assert limits == [nearly(2), nearly(2)]
-    assert stage.now == nearly(1006)
+    assert set(limits) == {2}
 
 
 def test_a_renewal_with_a_reply_after_its_ttl_is_a_loss() -> None:
@@ -232,12 +231,31 @@ def test_a_release_through_a_handle_says_that_the_object_does_not_exist() -> Non
     assert isinstance(stage.error, NotFound)
 
 
-def test_a_lease_counts_as_lost_early_if_its_holder_needs_time_to_stop() -> None:
-    hold = a_hold()
-    stage = Stage(keep_renewed(hold, early=0.25))
-    pause(stage)
-    while not stage.ended:
-        stage.fail(AWAY)
-        pause(stage)
-    assert stage.now == nearly(1000 + 30 * 0.75)
-    assert "could not be renewed in time" in stage.result
+@pytest.mark.parametrize("early, end, words", [(0, 1030, "its TTL passed"), (0.25, 1022.5, "renewed in time")])
+def test_the_watchdog_declares_the_loss_just_before_the_deadline_whatever_a_renewal_does(early, end, words):
+    hold, now = a_hold(), 1000.0
+    hold.pending_until = 1050
+    watchdog = Watchdog(hold, early)
+    while due := watchdog.check(now):
+        assert 0 < due - now <= 0.5
+        now = due
+    assert end - 0.1 < now < end
+    assert words in expiry_reason(hold, early)
+
+
+@pytest.mark.parametrize("pending_until, grace", [(1030, GRACE), (1005.5, None)])
+def test_after_a_stall_only_a_renewal_that_may_have_kept_the_lease_gets_a_moment(pending_until, grace):
+    hold = a_claim()
+    hold.pending_until = pending_until
+    watchdog = Watchdog(hold)
+    watchdog.check(1000.0)
+    assert watchdog.check(1006.0) == (grace and 1006 + grace)
+    assert watchdog.check(1006.0 + GRACE) is None
+
+
+def test_the_reply_to_a_confirmation_is_read_after_the_claim_window():
+    hold = a_claim()
+    stage = Stage(keep_renewed(hold), now=1006.0)
+    assert stage.at(Receive).seconds > 0
+    stage.answer(Answer(1000.0, ["renewed", -1, "7", 30_000, 1], 0, 1006.0))
+    assert (hold.deadline, pause(stage)) == (nearly(1030), nearly(4))

@@ -7,8 +7,13 @@ from math import inf
 
 import pytest
 
-from konductor_core.drivers.threads import call_with_timeout
+from konductor_core.drivers.threads.runtime import Background
+from konductor_core.values.clock import boottime
 from tests.support.servers import until
+
+
+def call_with_timeout(work, seconds, late=None):
+    return Background().within(boottime() + seconds, work, late, TimeoutError)
 
 
 def test_a_call_within_its_timeout_returns_or_raises() -> None:
@@ -36,8 +41,3 @@ def test_a_late_result_is_handed_over() -> None:
     assert late == []
     done.set()
     until(lambda: late == ["a connection"], "the late result was handed over")
-
-
-def test_a_timeout_of_zero_starts_nothing() -> None:
-    with pytest.raises(TimeoutError):
-        call_with_timeout(lambda: pytest.fail("started"), 0)

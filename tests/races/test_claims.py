@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor
-from konductor_core.drivers.threads import poll
+from konductor_core.drivers.threads.poller import poll
 from konductor_core.errors import LeaseLost
 from konductor_core.flows.leases import ENDED
 from tests.support.proxy import Proxy
@@ -54,12 +54,14 @@ def wait_behind(k: Konductor, waiter: Konductor, **options: object) -> Lease:
 def test_a_renewed_lease_is_confirmed_although_its_holder_only_computes(any_server, k, monkeypatch):
     """The confirmation was sent before the holder began, so no thread of its own must run for it."""
     starts = []
-    monkeypatch.setattr("konductor_core.handles.lease.poll", starts.append)  # it would start that thread
+    monkeypatch.setattr(
+        "konductor_core.handles.lease.poll", lambda *check: starts.append(check)
+    )  # it would start that thread
     with Konductor(any_server.url, namespace="races") as waiter:
         lease = wait_behind(k, waiter, renew=True)
         until(lambda: is_confirmed(k, "second"), "the server has it")
         for start in starts:
-            poll(start)
+            poll(*start)
         until(lambda: lease.expires_in > WINDOW, "the holder knows")
         assert lease.release() == "released"
 

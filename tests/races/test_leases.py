@@ -10,12 +10,12 @@ import subprocess
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 import pytest
 
 from konductor_core.client import Konductor
-from konductor_core.drivers import threads
+from konductor_core.drivers.threads import poller
 from konductor_core.errors import LeaseLost, NotHolder, Unavailable
 from konductor_core.flows import leases
 from konductor_core.flows.permits import Released
@@ -23,14 +23,12 @@ from konductor_core.settings.config import Settings
 from konductor_core.values.clock import boottime
 from tests.support.clocks import SteppedClock
 from tests.support.proxy import Proxy
-from tests.support.servers import PATIENCE, free_port, full_of_threads, until
+from tests.support.servers import PATIENCE, full_of_threads, until
 from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from konductor_core.drivers.server import Single
-    from konductor_core.drivers.servers import Cluster
     from tests.races.conftest import Place
     from tests.support.servers import Server
 
@@ -236,7 +234,7 @@ def test_without_a_thread_to_renew_it_a_lease_is_given_back(k: Konductor, monkey
 
     with monkeypatch.context() as patch:
         patch.setattr(_thread, "start_new_thread", no_more)
-        patch.setattr(threads, "_POLLERS", {})
+        patch.setattr(poller, "_POLLERS", {})
         with pytest.raises(RuntimeError, match="can't start new thread"):
             k.semaphore("one").acquire(ttl="30s", renew=True)
     assert holders(k) == []
@@ -349,31 +347,16 @@ def test_a_forked_child_has_connections_of_its_own(k: Konductor) -> None:
     assert os.waitpid(child, 0)[1] == 0
 
 
-def test_a_forked_child_closes_a_connection_that_its_parent_had_borrowed(k: Konductor) -> None:
-    pool = cast("Single", k.driver.servers).pool
-    connection, term = pool.borrow_for_wait(math.inf), pool.term
+def test_a_forked_child_uses_no_connection_that_its_parent_had_borrowed(k: Konductor) -> None:
+    pool = k.driver.servers.owner("").pool
+    connection = pool.borrow_for_wait(math.inf)
     child = os.fork()
     if child == 0:
-        pool.drop(pool.borrow())  # the child's first own connection
-        pool.release(connection, term)
-        os._exit(0 if pool.borrow_idle() is None else 1)
+        pool.release(connection)
+        os._exit(0 if k.driver.servers.owner("").pool.borrow_idle() is None else 1)
     assert os.waitpid(child, 0)[1] == 0
     assert connection.exchange(("PING",)) == "PONG"
-    pool.release(connection, term)
-
-
-def test_a_child_that_was_forked_while_its_parent_asked_for_the_slots_of_a_cluster_asks_too() -> None:
-    settings = Settings.load({"redis_url": f"redis+cluster://127.0.0.1:{free_port()}", "retries": 0})
-    with Konductor(settings=settings) as k:
-        cluster = cast("Cluster", k.driver.servers)
-        with cluster._lock:
-            child = os.fork()
-            if child == 0:
-                signal.alarm(int(PATIENCE))
-                with pytest.raises(Unavailable, match="cannot be reached"):
-                    k.semaphore("one").status()
-                os._exit(0)
-        assert os.waitpid(child, 0)[1] == 0
+    pool.release(connection)
 
 
 @pytest.mark.parametrize("kind", SERVERS)

@@ -8,7 +8,7 @@ import pytest
 import redis
 
 from konductor_core import AsyncKonductor, Konductor, WouldBlock
-from konductor_core.drivers.threads import Flag
+from konductor_core.drivers.threads.runtime import Flag
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
 from tests.support.sentinels import SERVICE, SentinelSet

@@ -11,7 +11,7 @@ import pytest
 
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
-from konductor_core.drivers.sentinels import SentinelList
+from konductor_core.drivers.topology.sentinels import SentinelList
 from konductor_core.errors import Unavailable
 from tests.support.clusters import ClusterSet
 from tests.support.proxy import Proxy, without_timeout
@@ -180,7 +180,7 @@ def test_leases_are_kept_while_a_replica_of_a_cluster_replaces_its_silent_master
 @pytest.mark.parametrize("threads", [True, False], ids=["threads", "asyncio"])
 def test_the_subscriber_does_not_send_calls_to_another_sentinel_while_it_asks(tmp_path, monkeypatch, threads):
     """That one may be silent, and cost a renewal more time than its lease has left."""
-    firsts, masters = [], SentinelList._masters
+    firsts, masters = [], SentinelList._master_in
 
     def noting(self, *reply, **options):
         firsts.append(self.hosts[0][1])
@@ -191,7 +191,7 @@ def test_the_subscriber_does_not_send_calls_to_another_sentinel_while_it_asks(tm
             await k.objects()
             await asyncio.to_thread(until, lambda: len(firsts) > 1, "the subscriber has asked")
 
-    monkeypatch.setattr(SentinelList, "_masters", noting)
+    monkeypatch.setattr(SentinelList, "_master_in", noting)
     with SentinelSet("valkey", tmp_path, replicas=0) as service, Proxy(service.sentinel) as proxy:
         url = f"redis+sentinel://127.0.0.1:{service.sentinel.port},127.0.0.1:{proxy.port}/{SERVICE}"
         if threads:

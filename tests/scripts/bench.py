@@ -142,10 +142,10 @@ class Bench:
         self._call = k.driver.call
         k.driver.call = self._call_and_wake  # type: ignore[method-assign]
 
-    def _call_and_wake(self, step: Any) -> Any:
+    def _call_and_wake(self, step: Any, *share: float) -> Any:
         """Call a function. Then do what Redis does for clients that block: give them their messages."""
         try:
-            return self._call(step)
+            return self._call(step, *share)
         finally:
             living = [each for each in self.requests if each.id not in self.killed]
             with self.client.pipeline(transaction=False) as pipe:

@@ -466,3 +466,12 @@ def test_a_run_is_used_for_an_object_that_is_created_as_keyed_during_the_call(re
     with pytest.raises(WaitTimeout, match=r"waiting for barrier/x: 0/1 arrived"):
         night.barrier("x").wait(timeout=1, on_progress=create)
     assert read_keys(real, "barrier").total == 1
+
+
+@pytest.mark.parametrize("second", ["mutex/keyed", "mutex/plain/x"])
+def test_a_request_that_is_refused_for_its_second_object_leaves_no_key_without_a_ttl(bench, second):
+    for name in ("first", "keyed", "plain"):
+        bench.k.mutex(name).define(keyed=name != "plain")
+    with pytest.raises(InvalidInput):
+        bench.k.acquire_all({"mutex/first/new": 1, second: 1}, timeout=0)
+    assert -1 not in {bench.client.pttl(key) for key in bench.client.keys("*first/new*")}

@@ -104,7 +104,7 @@ def test_the_library_says_who_waits_and_in_which_pod(bench: Bench, monkeypatch: 
         seen.extend(listed(handle))
 
     k = Konductor(bench.k.settings.redis.display, namespace=bench.k.namespace, holder="loader")
-    k.driver.servers = bench.k.driver.servers
+    k.driver._local = bench.k.driver._local
     with pytest.raises(WaitTimeout):
         k.barrier("o").wait(timeout=0, on_progress=look)
     assert seen == [("loader", "loader-x7k2p")]

@@ -139,7 +139,7 @@ def test_what_is_allowed_is_not_found(good: str) -> None:
 
 def test_the_library_makes_no_global_and_knows_only_redis_and_plain_lua() -> None:
     allowed = {"redis", "string", "table", "math", "ipairs", "pairs", "tonumber", "tostring", "unpack", "error"}
-    allowed.add("type")
+    allowed |= {"type", "pcall"}
     for function in compile_lua(BODY).everything():
         assert function.writes == set()
         assert function.reads <= allowed

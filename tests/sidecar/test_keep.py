@@ -77,11 +77,6 @@ def renewals(pod: Pod, name: str = "load") -> int:
     return pod.k.semaphore(name).status().counters["renewals"]
 
 
-def tasks() -> int:
-    """Return the number of this process's threads."""
-    return len(list(Path("/proc/self/task").iterdir()))
-
-
 def is_held(pod: Pod, name: str = "load") -> bool:
     return pod.k.semaphore(name).status().in_use > 0
 
@@ -265,12 +260,11 @@ def test_a_lease_that_is_lost_while_the_keeper_takes_it_over_is_noticed(pod: Pod
     volume, lost = Volume(str(pod.volume)), list[str]()
     volume.write("", "started")
     ledger = Ledger(pod.k, volume, UID, lambda grant, _: lost.append(grant.object), lambda: None)
-    before = tasks()
 
     def pause(frame: FrameType, event: str, _: object) -> None:
-        """Let the thread that renews end first, as on a busy node."""
+        """Let the loss come first, as on a busy node."""
         if event == "return" and frame.f_code.co_name == "adopt":
-            until(lambda: tasks() <= before, "the thread has ended")
+            until(lambda: lost, "the loss is noticed")
 
     sys.setprofile(pause)
     try:
@@ -328,6 +322,17 @@ def test_without_a_further_thread_the_keeper_gives_everything_back(pod: Pod) -> 
         ledger.release_all(RELEASE_TIMEOUT)
     assert not is_held(pod, "load")
     assert not is_held(pod, "gpu")
+
+
+def test_a_lease_without_an_end_is_confirmed_only_once_in_a_heartbeat(pod):
+    pod.k.semaphore("load").define(permits=1, ttl="0")
+    assert pod.run("acquire", "semaphore/load=1").code == 0
+    ledger = Ledger(pod.k, Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
+    ledger.adopt_all(queues=True)
+    ledger.held[0].checked_ms += HOUR
+    before = renewals(pod)
+    ledger.check()
+    assert (renewals(pod), len(ledger.held)) == (before, 1)
 
 
 def test_a_lease_without_an_end_is_kept_and_given_back(pod: Pod) -> None:

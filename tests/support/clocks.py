@@ -15,7 +15,8 @@ import asyncio
 import time
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from konductor_core.drivers import async_waits, waits
+from konductor_core.drivers._async import waits as async_waits
+from konductor_core.drivers._sync import waits
 from konductor_core.values.clock import boottime
 from tests.support.servers import eventually, until
 

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 from redis.exceptions import OutOfMemoryError, RedisError
 
+from konductor_core.controller.datastore.fleet import Fleet
 from konductor_core.drivers.failures import is_unsupported
-from konductor_core.drivers.fleet import Fleet
 from konductor_core.storage.functions import LAST_USED
 from konductor_core.storage.library import NAME, SOURCE
 from konductor_core.values.durations import DAY

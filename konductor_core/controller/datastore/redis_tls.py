@@ -30,10 +30,10 @@ from konductor_core.values.durations import MINUTE, rfc3339
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
+    from konductor_core.controller.datastore.fleet import Fleet
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.settings import ControllerSettings
     from konductor_core.controller.watches.view import View
-    from konductor_core.drivers.fleet import Fleet
     from konductor_core.kube_client import KubernetesClient
 
 __all__ = ["RedisTls", "certificate_of"]
@@ -133,5 +133,5 @@ class RedisTls:
     async def _reload(self) -> None:
         """Have each server load its certificate, key and authority again, as setting the path of one does."""
         for server in (await self._fleet.servers()).values():
-            found = (await server.perform(Command(("CONFIG", "GET", CERTIFICATE)), 0)).reply
-            await server.perform(Command(("CONFIG", "SET", CERTIFICATE, fields_of(found)[CERTIFICATE])), 0)
+            found = (await server.perform(Command(("CONFIG", "GET", CERTIFICATE)))).reply
+            await server.perform(Command(("CONFIG", "SET", CERTIFICATE, fields_of(found)[CERTIFICATE])))

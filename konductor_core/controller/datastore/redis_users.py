@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, Self
 
 from redis.exceptions import RedisError, ResponseError
 
+from konductor_core.controller.datastore.fleet import Fleet
 from konductor_core.controller.datastore.functions import fields_of
-from konductor_core.drivers.aio import AsyncDriver
+from konductor_core.drivers._async.driver import AsyncDriver
 from konductor_core.drivers.failures import is_unsupported
-from konductor_core.drivers.fleet import Fleet
 from konductor_core.errors import KonductorError
 from konductor_core.storage import acl, keys
 from konductor_core.values.guests import USER_PREFIX

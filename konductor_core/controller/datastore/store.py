@@ -6,13 +6,15 @@ import asyncio
 import logging
 import random
 from contextlib import suppress
+from math import inf
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 from redis.exceptions import RedisError
+from redis.exceptions import TimeoutError as RedisTimeoutError
 
-from konductor_core.drivers.aio import AsyncDriver
+from konductor_core.drivers._async.driver import AsyncDriver
+from konductor_core.drivers._async.server import PROBE_INTERVAL
 from konductor_core.drivers.failures import is_unsupported
-from konductor_core.drivers.server import PROBE_INTERVAL
 from konductor_core.errors import InvalidInput, NotFound, Unreadable
 from konductor_core.flows import objects, parked, snapshots, upkeep
 from konductor_core.models import SPECS
@@ -26,7 +28,7 @@ from konductor_core.values.names import check_name
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Mapping
 
-    from konductor_core.drivers.async_connection import AsyncConnection
+    from konductor_core.drivers.tasks.connection import AsyncConnection
     from konductor_core.flows.objects import Defined
     from konductor_core.flows.snapshots import KeysStatus
     from konductor_core.flows.steps import Flow
@@ -181,14 +183,13 @@ class Store:
         connection: AsyncConnection | None = None
         received = 0
         try:
-            connection = await server.pool.borrow_for_wait(shared=True)
+            connection = await server.pool.borrow_for_wait(inf, shared=True)
             place = server.pool.place
             await connection.send(("PSUBSCRIBE", layout.ALL_NUDGES))
             while True:
                 try:
-                    async with asyncio.timeout(PROBE_INTERVAL):
-                        reply = await connection.read()
-                except TimeoutError:
+                    reply = await connection.read(PROBE_INTERVAL)
+                except RedisTimeoutError:
                     await server.probe(channel, PROBE_INTERVAL)
                     if server.pool.place != place:
                         raise ConnectionError("another server is the master now") from None

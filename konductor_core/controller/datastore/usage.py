@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from redis.exceptions import RedisError
 
+from konductor_core.controller.datastore.fleet import perform_all
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.drivers.eviction import eviction, info_fields
 from konductor_core.drivers.failures import is_unsupported
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterable
 
     from konductor_core.controller.datastore.redis_users import RedisUsers
-    from konductor_core.drivers.async_server import AsyncServer
+    from konductor_core.drivers._async.server import AsyncServer
 
 __all__ = ["Client", "Load", "Usage"]
 
@@ -113,7 +114,7 @@ class Usage:
         """Close connections to a server."""
         commands = [Command(("CLIENT", "KILL", "ID", each.id)) for each in clients]
         try:
-            await self._servers[server].perform_all(commands)
+            await perform_all(self._servers[server], commands)
         except (RedisError, OSError) as error:
             raise self._failure(error) from None
 
@@ -149,7 +150,7 @@ class Usage:
 
     async def _run(self, server: str, *words: str) -> Any:  # noqa: ANN401 - any reply
         try:
-            return (await self._servers[server].perform(Command(words), 0)).reply
+            return (await self._servers[server].perform(Command(words))).reply
         except (RedisError, OSError) as error:
             raise self._failure(error) from None
 

@@ -111,7 +111,7 @@ class RedisCheck:
         key, missing = keys.index(self._store.system), []
         for trial in administration.trials(key):
             try:
-                await (await self._store.driver.servers.owner(key)).perform(Command(trial.words), 0)
+                await (await self._store.driver.servers.owner(key)).perform(Command(trial.words))
             except ResponseError as error:
                 if is_unsupported(error) and (self._has_users or trial.loss not in administration.OF_USERS):
                     missing.append(trial)

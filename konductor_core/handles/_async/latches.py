@@ -126,7 +126,7 @@ class AsyncBarrier(AsyncHandle):
             must_exist=must_exist,
             who=self._caller.waiter(self._keys.namespace, holder, name),
         )
-        return await self._run(flow, on_progress)
+        return await self._run(flow, on_progress, timeout_ms(timeout))
 
     async def arrive_and_wait(
         self,
@@ -268,7 +268,7 @@ class AsyncWaitGroup(AsyncHandle):
             must_exist=must_exist,
             who=self._caller.waiter(self._keys.namespace),
         )
-        return await self._run(flow, on_progress)
+        return await self._run(flow, on_progress, timeout_ms(timeout))
 
     async def fail(self, reason: str) -> Transition:
         """End all waits with `WaitGroupFailed` and this reason. Raises `NotFound`, and `Denied` if it is done."""
@@ -344,7 +344,7 @@ class AsyncGate(AsyncHandle):
         """
         who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
         flow = partial(flows.gates.wait, timeout_ms=limit, must_exist=must_exist, who=who)
-        return await self._run(flow, on_progress)
+        return await self._run(flow, on_progress, timeout_ms(timeout))
 
     async def status(self) -> GateStatus:
         """Return a consistent snapshot. Raises `NotFound`."""

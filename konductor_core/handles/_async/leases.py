@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from types import TracebackType
 
-    from konductor_core.drivers.aio import AsyncDriver
+    from konductor_core.drivers._async.driver import AsyncDriver
     from konductor_core.flows.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
@@ -40,20 +40,19 @@ class AsyncLeases(Holdings[AsyncLease]):
         *,
         renewing: bool,
         on_lost: Callable[[AsyncLease], object] | None,
+        scoped: bool = False,
     ) -> Self:
         """Return the leases of these holds, with `renewing` renewed in the background."""
-        lost = asyncio.Event()
-
-        def note(lease: AsyncLease) -> object:
-            lost.set()
-            return None if on_lost is None else on_lost(lease)
-
-        return cls((AsyncLease(driver, hold, renewing=renewing, on_lost=note) for hold in holds), lost)
+        leases = cls([AsyncLease(driver, hold, renewing=renewing, on_lost=on_lost, scoped=scoped) for hold in holds])
+        for lease in leases:
+            lease._group_lost = leases._lost  # noqa: SLF001 - our own
+        return leases
 
     @property
     def lost(self) -> asyncio.Event:
-        """Set once one of the leases is known to be lost."""
-        self.check_process()
+        """Set once one of the leases is lost."""
+        if any(lease.lost.is_set() for lease in self):
+            self._lost.set()
         return self._lost
 
     async def renew(self, ttl: Duration | None = None) -> Self:
@@ -76,6 +75,7 @@ class AsyncLeases(Holdings[AsyncLease]):
         """Release each lease, and return what each was. Raises `Unavailable` after all were tried."""
         outcomes, errors = [], []
         for lease in self:
+            lease.limit = min(lease.limit, self.limit)
             try:
                 outcomes.append(await lease.release())
             except KonductorError as error:
@@ -95,5 +95,6 @@ class AsyncLeases(Holdings[AsyncLease]):
     ) -> None:
         ends = AsyncExitStack()
         for lease in self:
+            lease.limit = min(lease.limit, self.limit)
             ends.push_async_exit(lease)
         await ends.__aexit__(kind, error, trace)

@@ -74,7 +74,7 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
         arguments and the errors are those of `AsyncSemaphore.acquire`.
         """
-        return await self.take(1, ttl, timeout, **options)
+        return await self._take(1, ttl, timeout, 0, options)
 
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock the mutex, and return whether it was held, expired or not held. Raises `NotFound`."""
@@ -99,7 +99,7 @@ class AsyncRWMutex(AsyncLockHandle):
         New readers queue behind a waiting writer. The other arguments and the errors are those of
         `AsyncSemaphore.acquire`. Raises `Denied` for a holder that has the lock for writing.
         """
-        return await self.take(MODE_PERMITS["read"], ttl, timeout, **options)
+        return await self._take(MODE_PERMITS["read"], ttl, timeout, 0, options)
 
     @acquiring
     async def write(
@@ -109,7 +109,7 @@ class AsyncRWMutex(AsyncLockHandle):
 
         Raises `Denied` for a holder that has the lock for reading: no lock is upgraded.
         """
-        return await self.take(MODE_PERMITS["write"], ttl, timeout, **options)
+        return await self._take(MODE_PERMITS["write"], ttl, timeout, 0, options)
 
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock, and return whether the lock was held, expired or not held. Raises `NotFound`."""
@@ -146,7 +146,7 @@ class AsyncNamedLease(AsyncLockHandle, AsyncGuardedHandle):
         If this holder already has it, its TTL is renewed and the token stays the same. The other arguments and the
         errors are those of `AsyncSemaphore.acquire`.
         """
-        return await self.take(1, ttl, timeout, priority, **options)
+        return await self._take(1, ttl, timeout, priority, options)
 
     async def lead(
         self,

@@ -87,7 +87,8 @@ class AsyncOnce(AsyncLockHandle):
         A `timeout` of 0 tries once. Raises `AlreadyDone`. The other arguments and errors are those of
         `AsyncSemaphore.acquire`.
         """
-        return cast("AsyncRun", await self._use(lambda _: self.take(1, ttl, timeout, **options)))
+        run = await self._use(lambda _: self._take(1, ttl, timeout, 0, options), timeout_ms(timeout))
+        return run  # type: ignore[return-value]  # noqa: RET504 - during `cast`, a signal's exception could drop it
 
     async def run(
         self,
@@ -104,14 +105,16 @@ class AsyncOnce(AsyncLockHandle):
         and is raised. If the result is text, `status` shows its first 1,000 characters.
         """
         check_callback(function, "function")
+        run = None
         try:
-            run = await self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress)
+            async with self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress) as run:
+                value = await function()
+                await run.complete(value[:TEXT_MAX] if isinstance(value, str) else "")
+                return value
         except AlreadyDone:
-            return None
-        async with run:
-            value = await function()
-            await run.complete(value[:TEXT_MAX] if isinstance(value, str) else "")
-            return value
+            if run is not None:
+                raise
+        return None
 
     async def complete(self, holder: str | None = None, token: int | None = None, *, result: str = "") -> Completed:
         """Mark it as done by its holder. Raises `AlreadyDone`, `LeaseLost`, `NotHolder`, `NotFound`."""
@@ -137,7 +140,7 @@ class AsyncOnce(AsyncLockHandle):
         """
         who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
         flow = partial(flows.onces.wait, timeout_ms=limit, must_exist=must_exist, who=who)
-        return await self._run(flow, on_progress)
+        return await self._run(flow, on_progress, limit)
 
     async def status(self) -> OnceStatus:
         """Return a consistent snapshot. Raises `NotFound`."""

@@ -4,17 +4,19 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from math import inf
 from typing import TYPE_CHECKING, ClassVar, Final, TypeVar
 
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, KeyNeeded, Unavailable
+from konductor_core.flows.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.names import check_count
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from konductor_core.drivers.sync import Driver
+    from konductor_core.drivers._sync.driver import Driver
     from konductor_core.flows.objects import Defined
     from konductor_core.flows.snapshots import KeysStatus
     from konductor_core.flows.steps import Flow, Notify
@@ -57,7 +59,9 @@ class Handle:
 
     def resolve(self) -> ObjectRef:
         """Return the object, with the client's run as its key if it is keyed and no key was named."""
-        keys = self._find()
+        keys = self._keys
+        with suppress(Unavailable):
+            keys = self._find()
         return ObjectRef(keys.kind, keys.namespace, keys.name, keys.key)
 
     def keys(self, limit: int = 100, *, waiters: int = 0) -> KeysStatus:
@@ -70,26 +74,36 @@ class Handle:
         flow = flows.snapshots.read_keys(self._keys.parent, busiest, limit - busiest, waiters=waiters)
         return self._driver.run(flow)
 
-    def _find(self) -> ObjectKeys:
-        """Return the keys in Redis to use. While Redis does not answer, a wait finds out later."""
+    def _find(self, seconds: float = inf) -> ObjectKeys:
+        """Return the keys in Redis to use."""
         if self._found is None and self._keys.run:
-            with suppress(Unavailable):
-                self._found = self._driver.run(flows.objects.find(self._keys))
+            self._found = self._driver.run(flows.objects.find(self._keys, seconds))
         return self._found or self._keys
 
-    def _use(self, call: Callable[[ObjectKeys], T]) -> T:
-        """Call for this object, or for the client's run if the object is keyed and no key was named."""
+    def _use(self, call: Callable[[ObjectKeys], T], wait_ms: int | None = 0) -> T:
+        """Call for this object, or for the client's run if the object is keyed and no key was named.
+
+        If Redis does not answer which of the two it is, a call that waits up to `wait_ms` finds out later.
+        """
+        seconds = inf if wait_ms == 0 else MIN_CALL_TIMEOUT
         while True:
-            keys = self._find()
+            try:
+                keys = self._find(seconds)
+            except Unavailable:
+                if wait_ms == 0:
+                    raise
+                keys, seconds = self._keys, inf
             try:
                 return call(keys)
             except KeyNeeded:
                 if not keys.run:
                     raise  # else the object was created meanwhile
 
-    def _run(self, flow: Callable[[ObjectKeys], Flow[T]], on_progress: Notify | None = None) -> T:
+    def _run(
+        self, flow: Callable[[ObjectKeys], Flow[T]], on_progress: Notify | None = None, wait_ms: int | None = 0
+    ) -> T:
         """Run a flow that uses this object."""
-        return self._use(lambda keys: self._driver.run(flow(keys), notify=on_progress))
+        return self._use(lambda keys: self._driver.run(flow(keys), notify=on_progress), wait_ms)
 
     def _spec(self, spec: Spec | Mapping[str, object]) -> Spec:
         """Return a spec of this kind, which may be given as in a manifest. Raises `InvalidInput`."""

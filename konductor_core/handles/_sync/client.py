@@ -4,23 +4,25 @@
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 from konductor_core import flows
-from konductor_core.drivers.existing import Client, existing
-from konductor_core.drivers.sync import Driver
+from konductor_core.drivers._sync.driver import Driver
+from konductor_core.drivers.clients import THREADS, describe
 from konductor_core.errors import InvalidInput
 from konductor_core.handles import _sync as handles
 from konductor_core.handles.caller import Caller
-from konductor_core.handles.lease import check_callback
+from konductor_core.handles.lease import check_callback, is_for_block
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import amount_of, leased_object
+from konductor_core.values.durations import timeout_ms, to_ms
 from konductor_core.values.names import check_key, check_name, check_namespace
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from konductor_core.drivers.clients import RedisClient
     from konductor_core.drivers.credentials import CredentialProvider
     from konductor_core.explain.explanation import Explanation
     from konductor_core.explain.overview import Overview
@@ -38,35 +40,46 @@ if TYPE_CHECKING:
 __all__ = ["Konductor"]
 
 H = TypeVar("H", bound="Handle")
+_OF_CONNECTIONS: Final = ("redis_", "sentinel_", "connection_dir")
+"""The settings in whose place a user's client has its own arguments."""
 
 
 class Konductor:
     """Access to the objects of one namespace. Threads and event loops may share it.
 
     It connects when it is first used. Close it, or use it as a context manager. In place of a `url` it takes a client
-    of redis-py or fakeredis, and opens connections like that client's; it never changes or closes the client.
+    of redis-py, valkey-py or fakeredis, and opens connections like that client's; it never uses or closes the client.
 
     An argument that is not given comes from `KONDUCTOR_*` variables, then from the config file, then from the pod.
     Without a `holder`, each lease gets a holder of its own. `run` is the key of keyed objects that open (barriers, wait
     groups, gates and onces), where none is named. `credential_provider` is one as redis-py has them:
-    each new connection asks it for user name and password. Raises `InvalidInput`.
+    each new connection asks it for user name and password. `call_timeout` limits each call to Redis, with its
+    retries. Raises `InvalidInput`.
     """
 
     def __init__(
         self,
-        url: str | Client | None = None,
+        url: str | RedisClient | None = None,
         *,
         namespace: str | None = None,
         holder: str | None = None,
         run: str | int | None = None,
         settings: Settings | None = None,
         credential_provider: CredentialProvider | None = None,
+        call_timeout: Duration | None = None,
     ) -> None:
-        client = None if url is None or isinstance(url, str) else existing(url, Client)
+        client = None if url is None or isinstance(url, str) else describe(url, THREADS)
         if settings is None:
-            settings = Settings.load({"redis_url": client.url if client else url, "namespace": namespace})
-        elif client:
-            settings = settings._replace(redis_url=client.url, url_from="the client")
+            flags = {"redis_url": client.url if client else url, "namespace": namespace}
+            settings = Settings.load(flags, ignore=_OF_CONNECTIONS if client else ())
+        if client:
+            unset: Any = {name: None for name in Settings._fields if name.startswith(_OF_CONNECTIONS)}
+            unset |= {"redis_url": client.url, "redis_username": client.arguments.get("username")}
+            settings = settings._replace(**unset, url_from="the client")
+        if call_timeout is not None:
+            if not (call_timeout_ms := to_ms(call_timeout, what="call timeout")):
+                raise InvalidInput("a call timeout of 0 allows no call: give it at least 1ms")
+            settings = settings._replace(call_timeout_ms=call_timeout_ms)
         if namespace is not None:
             settings = settings._replace(namespace=check_namespace(namespace))
         if run is not None:
@@ -168,13 +181,12 @@ class Konductor:
         if len({keys.id for keys in permits}) < len(permits):
             raise InvalidInput(f"an object is named twice in {', '.join(sorted(amounts))}: name each once")
         objects, counts, replicas = tuple(permits), tuple(permits.values()), self.driver.replicas
-        return handles.permits.acquire(
-            self.driver,
-            self._caller.request(objects, counts, ttl, priority, holder, replicas=replicas, force=force),
-            lambda holds: handles.leases.Leases.of(self.driver, holds, renewing=renew, on_lost=on_lost),
-            timeout=timeout,
-            must_exist=must_exist,
-            on_progress=on_progress,
+        request = self._caller.request(objects, counts, ttl, priority, holder, replicas=replicas, force=force)
+        scoped = renew and is_for_block()
+        return self.driver.run_into(
+            flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist),
+            lambda holds: handles.leases.Leases.of(self.driver, holds, renewing=renew, on_lost=on_lost, scoped=scoped),
+            on_progress,
         )
 
     def objects(self, kind: Kind | None = None) -> list[tuple[Kind, str]]:

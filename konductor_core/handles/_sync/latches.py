@@ -127,7 +127,7 @@ class Barrier(Handle):
             must_exist=must_exist,
             who=self._caller.waiter(self._keys.namespace, holder, name),
         )
-        return self._run(flow, on_progress)
+        return self._run(flow, on_progress, timeout_ms(timeout))
 
     def arrive_and_wait(
         self,
@@ -269,7 +269,7 @@ class WaitGroup(Handle):
             must_exist=must_exist,
             who=self._caller.waiter(self._keys.namespace),
         )
-        return self._run(flow, on_progress)
+        return self._run(flow, on_progress, timeout_ms(timeout))
 
     def fail(self, reason: str) -> Transition:
         """End all waits with `WaitGroupFailed` and this reason. Raises `NotFound`, and `Denied` if it is done."""
@@ -345,7 +345,7 @@ class Gate(Handle):
         """
         who, limit = self._caller.waiter(self._keys.namespace), timeout_ms(timeout)
         flow = partial(flows.gates.wait, timeout_ms=limit, must_exist=must_exist, who=who)
-        return self._run(flow, on_progress)
+        return self._run(flow, on_progress, timeout_ms(timeout))
 
     def status(self) -> GateStatus:
         """Return a consistent snapshot. Raises `NotFound`."""

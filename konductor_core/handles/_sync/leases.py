@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from types import TracebackType
 
-    from konductor_core.drivers.sync import Driver
+    from konductor_core.drivers._sync.driver import Driver
     from konductor_core.flows.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
@@ -41,20 +41,19 @@ class Leases(Holdings[Lease]):
         *,
         renewing: bool,
         on_lost: Callable[[Lease], object] | None,
+        scoped: bool = False,
     ) -> Self:
         """Return the leases of these holds, with `renewing` renewed in the background."""
-        lost = threading.Event()
-
-        def note(lease: Lease) -> object:
-            lost.set()
-            return None if on_lost is None else on_lost(lease)
-
-        return cls((Lease(driver, hold, renewing=renewing, on_lost=note) for hold in holds), lost)
+        leases = cls([Lease(driver, hold, renewing=renewing, on_lost=on_lost, scoped=scoped) for hold in holds])
+        for lease in leases:
+            lease._group_lost = leases._lost  # noqa: SLF001 - our own
+        return leases
 
     @property
     def lost(self) -> threading.Event:
-        """Set once one of the leases is known to be lost."""
-        self.check_process()
+        """Set once one of the leases is lost."""
+        if any(lease.lost.is_set() for lease in self):
+            self._lost.set()
         return self._lost
 
     def renew(self, ttl: Duration | None = None) -> Self:
@@ -77,6 +76,7 @@ class Leases(Holdings[Lease]):
         """Release each lease, and return what each was. Raises `Unavailable` after all were tried."""
         outcomes, errors = [], []
         for lease in self:
+            lease.limit = min(lease.limit, self.limit)
             try:
                 outcomes.append(lease.release())
             except KonductorError as error:
@@ -96,5 +96,6 @@ class Leases(Holdings[Lease]):
     ) -> None:
         ends = ExitStack()
         for lease in self:
+            lease.limit = min(lease.limit, self.limit)
             ends.push(lease)
         ends.__exit__(kind, error, trace)

@@ -74,7 +74,7 @@ class Mutex(LockHandle, GuardedHandle):
         Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
         arguments and the errors are those of `Semaphore.acquire`.
         """
-        return self.take(1, ttl, timeout, **options)
+        return self._take(1, ttl, timeout, 0, options)
 
     def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock the mutex, and return whether it was held, expired or not held. Raises `NotFound`."""
@@ -98,7 +98,7 @@ class RWMutex(LockHandle):
         New readers queue behind a waiting writer. The other arguments and the errors are those of
         `Semaphore.acquire`. Raises `Denied` for a holder that has the lock for writing.
         """
-        return self.take(MODE_PERMITS["read"], ttl, timeout, **options)
+        return self._take(MODE_PERMITS["read"], ttl, timeout, 0, options)
 
     def write(
         self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AcquireOptions]
@@ -107,7 +107,7 @@ class RWMutex(LockHandle):
 
         Raises `Denied` for a holder that has the lock for reading: no lock is upgraded.
         """
-        return self.take(MODE_PERMITS["write"], ttl, timeout, **options)
+        return self._take(MODE_PERMITS["write"], ttl, timeout, 0, options)
 
     def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock, and return whether the lock was held, expired or not held. Raises `NotFound`."""
@@ -143,7 +143,7 @@ class NamedLease(LockHandle, GuardedHandle):
         If this holder already has it, its TTL is renewed and the token stays the same. The other arguments and the
         errors are those of `Semaphore.acquire`.
         """
-        return self.take(1, ttl, timeout, priority, **options)
+        return self._take(1, ttl, timeout, priority, options)
 
     def lead(
         self,

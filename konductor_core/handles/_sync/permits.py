@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, TypeVar, cast
+from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 
 from konductor_core import flows, models
 from konductor_core.flows.permits import Hold
@@ -12,10 +12,11 @@ from konductor_core.handles._sync.base import Handle
 from konductor_core.handles.caller import keying, lease_ttl_ms
 from konductor_core.handles.lease import (
     Guard,
+    Guarded,
     Lease,
     check_callback,
     confirms_itself,
-    withdraw,
+    is_for_block,
 )
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import timeout_ms, to_ms
@@ -24,13 +25,11 @@ from konductor_core.values.names import check_count, check_holder
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
-    from types import TracebackType
     from typing import Unpack
 
-    from konductor_core.drivers.sync import Driver
     from konductor_core.flows.objects import Defined
-    from konductor_core.flows.permits import AcquireRequest, Released
-    from konductor_core.flows.steps import Notify
+    from konductor_core.flows.permits import Released
+    from konductor_core.flows.steps import Flow, Notify
     from konductor_core.models import PermitStatus, Policy, SemaphoreSpec, SemaphoreStatus
     from konductor_core.values.durations import Duration
 
@@ -40,10 +39,7 @@ __all__ = [
     "GuardedHandle",
     "PermitHandle",
     "Semaphore",
-    "acquire",
 ]
-
-L = TypeVar("L")
 
 
 class AcquireOptions(TypedDict, total=False):
@@ -64,29 +60,6 @@ class GuardOptions(AcquireOptions, total=False):
     ttl: Duration | None
     timeout: Duration | None
     priority: int
-
-
-def acquire(
-    driver: Driver,
-    request: AcquireRequest,
-    lease: Callable[[list[Hold]], L],
-    *,
-    timeout: Duration | None,
-    must_exist: bool,
-    on_progress: Notify | None,
-    claims: bool = False,
-) -> L:
-    """Run a request, and return what `lease` makes of its grant. An interrupted request is cancelled.
-
-    With `claims`, a grant to a waiter may still have to be confirmed, which its lease does.
-    """
-    request.claims = claims and driver.claims and not request.replicas
-    try:
-        flow = flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist)
-        return lease(driver.run(flow, notify=on_progress))
-    except BaseException as error:
-        withdraw(driver, request, error)
-        raise
 
 
 class PermitHandle(Handle):
@@ -115,19 +88,46 @@ class PermitHandle(Handle):
 
         A lease that cannot be renewed counts as lost when the fraction `early` of its TTL is left.
         """
+        flow, lease = self._acquisition(
+            permits, ttl, timeout, priority, holder=holder, renew=renew, must_exist=must_exist, force=force,
+            on_lost=on_lost, early=early,
+        )  # fmt: skip
+        return self._driver.run_into(flow, lease, on_progress)
+
+    def _take(
+        self, permits: int, ttl: Duration | None, timeout: Duration | None, priority: int, options: Mapping[str, Any]
+    ) -> Lease:
+        """Do what `take(..., **options)` does. After a call with `**`, a signal's exception could drop the lease."""
+        others = {**options}
+        on_progress = others.pop("on_progress", None)
+        flow, lease = self._acquisition(permits, ttl, timeout, priority, **others)
+        return self._driver.run_into(flow, lease, on_progress)
+
+    def _acquisition(
+        self,
+        permits: int,
+        ttl: Duration | None,
+        timeout: Duration | None,
+        priority: int,
+        *,
+        holder: str | None = None,
+        renew: bool = False,
+        must_exist: bool = False,
+        force: bool = False,
+        on_lost: Callable[[Lease], object] | None = None,
+        early: float = 0.0,
+    ) -> tuple[Flow[list[Hold]], Callable[[list[Hold]], Lease]]:
+        """Return the flow of a request, and the function that makes a lease of its grant."""
         check_callback(on_lost, "on_lost")
-        driver = self._driver
+        driver, scoped = self._driver, renew and is_for_block()
         request = self._caller.request(
             (self._found or self._keys,), (permits,), ttl, priority, holder, replicas=driver.replicas, force=force
         )
-        return acquire(
-            driver,
-            request,
-            lambda holds: self._lease(driver, holds[0], renewing=renew, on_lost=on_lost, early=early),
-            timeout=timeout,
-            must_exist=must_exist,
-            on_progress=on_progress,
-            claims=self._claims and not early and confirms_itself(renewing=renew),
+        request.claims = self._claims and driver.claims and not (early or request.replicas)
+        request.claims &= confirms_itself(renewing=bool(renew))
+        return (
+            flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist),
+            lambda holds: self._lease(driver, holds[0], renewing=renew, on_lost=on_lost, early=early, scoped=scoped),
         )
 
     def holder_name(self, name: str | None = None) -> str:
@@ -188,26 +188,15 @@ class PermitHandle(Handle):
         return self._run(flows.snapshots.read_permits)
 
 
-class GuardedHandle(PermitHandle):
+class GuardedHandle(PermitHandle, Guarded):
     """An object that a `with` block can hold: one permit, renewed until the end of the block."""
 
     def guard(self, **options: Unpack[GuardOptions]) -> Guard:
         """Return a context manager and decorator that holds a renewed lease. Arguments as for `acquire`, or `lock`."""
         return Guard(getattr(self, "lock" if self.kind is Kind.MUTEX else "acquire"), options)
 
-    @property
-    def _block(self) -> Guard:
-        """The guard of this handle's own blocks, made when it is first needed."""
-        found: Guard | None = self.__dict__.get("_guard")
-        return found or self.__dict__.setdefault("_guard", self.guard())
-
-    def __enter__(self) -> Lease:
-        return self._block.__enter__()
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self._block.__exit__(kind, error, trace)
+    def _lease_for_block(self) -> Any:  # noqa: ANN401 - what the method returns
+        return getattr(self, "lock" if self.kind is Kind.MUTEX else "acquire")(renew=True)
 
 
 class Semaphore(GuardedHandle):

@@ -12,25 +12,22 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.drivers.options import Options
-    from konductor_core.drivers.pool import PoolState
+    from konductor_core.drivers.topology.pools import Lender
     from konductor_core.settings.config import Settings
 
-__all__ = ["Followed"]
+__all__ = ["ConnectionReloader"]
 
 
-class Followed:
-    """The server, or the Sentinels, that the files of a container's connection name.
-
-    `adopt` takes new settings, and returns the options and the target of a pool.
-    """
+class ConnectionReloader:
+    """Watches the mounted Secret. `adopt` takes new settings, and returns the options and the target of a pool."""
 
     def __init__(self, settings: Settings, adopt: Callable[[Settings], tuple[Options, Any]]) -> None:
         self._files = ConnectionFiles(settings)
         self._adopt = adopt
-        self.doubt = self._files.doubt
+        self.invalidate = self._files.doubt
 
-    def lead(self, pool: PoolState[Any, Any]) -> None:
-        """Let a pool lead to the present server."""
+    def apply(self, pool: Lender[Any]) -> None:
+        """Repoint the pool if the mounted Secret has changed."""
         settings = self._files.changed()
         if settings is None or settings.redis.topology not in {"standalone", "sentinel"}:
             return

@@ -2,25 +2,45 @@
 
 from __future__ import annotations
 
+import asyncio
+from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 from redis.exceptions import RedisError, ResponseError
 
-from konductor_core.drivers.async_pool import AsyncConnectionPool
-from konductor_core.drivers.async_server import AsyncServer
+from konductor_core.drivers._async.pool import AsyncConnectionPool
+from konductor_core.drivers._async.server import AsyncServer
 from konductor_core.drivers.failures import is_full, is_unsupported
-from konductor_core.drivers.servers import SLOTS, UNKNOWN_HOST
+from konductor_core.drivers.topology.slots import SLOTS, UNKNOWN_HOST
 from konductor_core.flows.steps import Command
 from konductor_core.storage import keys
 
 if TYPE_CHECKING:
-    from konductor_core.drivers.aio import AsyncDriver
+    from collections.abc import Sequence
+
+    from konductor_core.drivers._async.driver import AsyncDriver
     from konductor_core.drivers.options import Address
     from konductor_core.settings.config import Settings
 
-__all__ = ["Fleet"]
+__all__ = ["Fleet", "perform_all"]
 
 ROLE: Final = Command(("ROLE",))
+
+
+async def perform_all(server: AsyncServer, commands: Sequence[Command]) -> list[Any]:
+    """Run commands without waiting for each reply, and return all replies. A refusal ends it."""
+    pool = server.pool
+    connection = pool.borrow_idle() or await pool.borrow_new(inf)
+    try:
+        async with asyncio.timeout(pool.options.timeout):
+            for command in commands:
+                await connection.send(command.args)
+            replies = [await connection.read(inf) for _ in commands]
+    except BaseException:
+        pool.drop(connection)
+        raise
+    pool.release(connection)
+    return replies
 
 
 class Fleet:
@@ -41,7 +61,7 @@ class Fleet:
         answers: dict[str, Any] = {}
         for name, server in (await self.servers(masters=masters)).items():
             try:
-                answers[name] = (await server.perform(command, 0)).reply
+                answers[name] = (await server.perform(command)).reply
             except ResponseError as error:
                 answers[name] = error
             except (RedisError, OSError) as error:
@@ -62,20 +82,20 @@ class Fleet:
 
     async def _listed_by(self, master: AsyncServer, *, masters: bool) -> dict[str, AsyncServer]:
         if self._settings.redis.topology == "cluster":
-            rows = (await master.perform(SLOTS, 0)).reply
+            rows = (await master.perform(SLOTS)).reply
             seed = self._settings.redis.hosts[0][0]
             nodes = [node for row in rows for node in (row[2:3] if masters else row[2:])]
             found = {(seed if node[0] in UNKNOWN_HOST else str(node[0]), int(node[1])) for node in nodes}
             return {f"{host}:{port}": self._other((host, port)) for host, port in sorted(found)}
         try:
-            role = (await master.perform(ROLE, 0)).reply
+            role = (await master.perform(ROLE)).reply
         except ResponseError as error:
             if is_unsupported(error):  # as on managed services, which show one server
                 return {"master": master}
             raise
         if role[0] != "master":  # after a failover, new connections lead to the new master
             master.pool.leave(master.pool.term)
-            role = (await master.perform(ROLE, 0)).reply
+            role = (await master.perform(ROLE)).reply
         if masters or role[0] != "master":
             return {"master": master}
         replicas = [(str(host), int(port)) for host, port, *_ in role[2]]

@@ -1,0 +1,112 @@
+"""Route a step to the server that has its key. Servers connect when they are first used."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING, TypeAlias
+
+from redis.exceptions import MovedError, RedisError, ResponseError
+
+from konductor_core.drivers._async.pool import AsyncConnectionPool
+from konductor_core.drivers._async.sentinels import AsyncSentinels
+from konductor_core.drivers._async.server import AsyncServer
+from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import reraise_interruption
+
+if TYPE_CHECKING:
+    from konductor_core.drivers.topology.deployment import Deployment
+
+__all__ = ["AsyncServers", "servers_of"]
+
+
+class AsyncSingle:
+    """The server of a deployment without Redis Cluster: standalone, or the master that Sentinels name."""
+
+    def __init__(self, deployment: Deployment) -> None:
+        self._server = AsyncServer(AsyncConnectionPool(deployment.options, deployment.target(AsyncSentinels)))
+        self._reloader = deployment.reloader(AsyncSentinels)
+
+    @property
+    def patience(self) -> float:
+        """Seconds for which to retry a call, because a failover may be in progress."""
+        return sentinels.patience if (sentinels := self._server.pool.sentinels) else 0.0
+
+    async def owner(self, _key: str, _until: float = inf) -> AsyncServer:
+        """Return the server that has a key."""
+        if self._reloader:
+            self._reloader.apply(self._server.pool)
+        return self._server
+
+    async def masters(self) -> list[AsyncServer]:
+        """Return all servers that have keys."""
+        return [await self.owner("")]
+
+    def lost(self, server: AsyncServer) -> None:
+        """Close idle connections, after a connection broke or the server refused to serve."""
+        server.pool.disconnect()
+        if self._reloader:
+            self._reloader.invalidate()
+
+    def follow(self, _error: MovedError, _server: AsyncServer) -> None:
+        """Do not follow a redirection: the URL is that of one server."""
+
+    async def close(self) -> None:
+        """Close all connections for good."""
+        await self._server.pool.close()
+
+
+class AsyncCluster:
+    """The masters of a cluster."""
+
+    patience = 0.0
+
+    def __init__(self, deployment: Deployment) -> None:
+        options, seeds = deployment.options, deployment.url.hosts
+        self._map = SlotMap(seeds, lambda address: AsyncServer(AsyncConnectionPool(options, address)), options.remap)
+
+    async def owner(self, key: str, until: float = inf) -> AsyncServer:
+        """Return the server that has a key. Raises `RedisError`."""
+        if self._map.stale:
+            await self._learn(until)
+        return self._map.owner(key)
+
+    async def masters(self) -> list[AsyncServer]:
+        """Return all servers that have keys. Raises `RedisError`."""
+        await self._learn(inf)
+        return self._map.masters()
+
+    def lost(self, server: AsyncServer) -> None:
+        """Close idle connections, after a connection broke or the server refused to serve. Its slots may have moved."""
+        server.pool.disconnect()
+        self._map.lose(server)
+
+    def follow(self, error: MovedError, server: AsyncServer) -> AsyncServer:
+        """Return the server that a MOVED from `server` points to, and remember it."""
+        return self._map.follow(error, server)
+
+    async def close(self) -> None:
+        """Close all connections for good."""
+        for server in self._map.close():
+            await server.pool.close()
+
+    async def _learn(self, until: float) -> None:
+        """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""
+        problem: RedisError = ResponseError(NOT_SERVED)
+        for address in self._map.candidates():
+            try:
+                if rows := (await self._map.at(address).perform(SLOTS, (boottime() + until) / 2)).reply:
+                    self._map.learn(rows, address)
+                    return
+            except RedisError as error:
+                reraise_interruption(error)
+                problem = error
+        raise problem
+
+
+AsyncServers: TypeAlias = AsyncSingle | AsyncCluster
+
+
+def servers_of(deployment: Deployment) -> AsyncServers:
+    """Return the servers of a deployment."""
+    return AsyncCluster(deployment) if deployment.url.topology == "cluster" else AsyncSingle(deployment)

@@ -1,0 +1,129 @@
+"""Run steps on one server: FCALL and plain commands on the connections of a pool."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING, Any, Final
+
+from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
+
+from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
+from konductor_core.drivers.tasks.runtime import AsyncCallLimit
+from konductor_core.drivers.tasks.subscriptions import AsyncSubscriptions
+from konductor_core.flows.steps import CONFIGURED, Answer, Call, Command
+from konductor_core.storage.functions import AT_MAXMEMORY
+from konductor_core.storage.library import SOURCE
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import is_interruption, reraise_interruption, tolerate
+
+if TYPE_CHECKING:
+    from konductor_core.drivers._async.pool import AsyncConnectionPool
+    from konductor_core.drivers.tasks.connection import AsyncConnection
+
+__all__ = ["PROBE_INTERVAL", "AsyncServer"]
+
+PROBE_INTERVAL: Final = 5.0
+PROBE_TIMEOUT: Final = 1.0
+"""Seconds between two probes of a server, and the limit for one."""
+
+
+class AsyncServer:
+    """Runs steps on one server. Every method raises `RedisError`."""
+
+    def __init__(self, pool: AsyncConnectionPool) -> None:
+        self.pool = pool
+        self.subscriptions = AsyncSubscriptions(pool)
+        self._calls = AsyncCallLimit()
+        self._probed = boottime()
+
+    async def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
+        """Run a step. If the caller `has_retry`, an idle connection that is dead does not use up its time."""
+        pool, until = self.pool, await self._calls.enter(until)
+        try:
+            if connection := pool.borrow_idle():
+                return await self._perform(connection, step, until, is_reused=has_retry)
+            return await self._perform(await pool.borrow_new(until), step, until)
+        except RedisError as error:
+            if not is_full(error):
+                raise
+            return await self._perform(await pool.take_over(error, until), step, until)
+        finally:
+            self._calls.leave()
+
+    async def probe(self, key: str, seconds: float) -> None:
+        """Check every few seconds, within `seconds`, if open connections still lead to the master. If not, drop them.
+
+        Subscribers and readers do not notice a failover. So this sends a write that changes nothing, and that a replica
+        refuses: PERSIST on a key that does not exist.
+        """
+        now = boottime()
+        if now < self._probed + PROBE_INTERVAL:
+            return
+        self._probed = now
+        step, timeout, term = Command(("PERSIST", f"{key}:probe")), min(seconds / 2, PROBE_TIMEOUT), self.pool.term
+        with tolerate(RedisError):
+            if connection := self.pool.borrow_idle():
+                await self._perform(connection, step, now + timeout)
+                return
+        self.pool.leave(term)
+        with tolerate(RedisError):  # opens the connection for the next probe
+            await self.perform(step, boottime() + timeout)
+
+    async def _perform(
+        self, connection: AsyncConnection, step: Call | Command, until: float, *, is_reused: bool = False
+    ) -> Answer:
+        pool, sent = self.pool, boottime()
+        try:
+            try:
+                reply = await connection.exchange(step.words, pool.timeout(until, is_reused=is_reused))
+            except ResponseError as error:
+                reraise_interruption(error)
+                reply = await self._repair(connection, step, error, until)
+            acks = 0
+            if type(step) is Call and (step.replicas > 0 or (step.replicas and pool.options.replicas)):
+                acks = await self._acknowledged(connection, step, until)
+        except BaseException as error:
+            is_own = isinstance(error, RedisError) and not is_interruption(error)
+            if is_own and is_demoted(error):
+                pool.note_refusal(connection.term)
+            if is_own and isinstance(error, ResponseError):
+                pool.release(connection)  # the error was a whole reply
+            else:
+                pool.give_up(connection, sent)  # the reply may still come, and must not answer the next command
+            raise
+        pool.release(connection)
+        self._calls.answered_at = received = boottime()
+        pool.latency = received - sent
+        return Answer(sent, reply, acks, received)
+
+    async def _repair(
+        self, connection: AsyncConnection, step: Call | Command, error: ResponseError, until: float
+    ) -> Any:  # noqa: ANN401 - any reply
+        """Get a refused call done, and return its reply. Raises `error` if that is impossible.
+
+        A server lacks the functions if it is new, was restarted without its data, or has only other versions of them. A
+        full one refuses functions that need memory, but their twins do what they can without.
+        """
+        if isinstance(step, Call) and isinstance(error, OutOfMemoryError):
+            step = Call(step.function + AT_MAXMEMORY, step.key, step.args)
+        elif isinstance(step, Call) and lacks_functions(error):
+            await connection.exchange(("FUNCTION", "LOAD", "REPLACE", SOURCE), self.pool.timeout(until))
+        else:
+            raise error
+        return await connection.exchange(step.words, self.pool.timeout(until))
+
+    async def _acknowledged(self, connection: AsyncConnection, call: Call, until: float) -> int:
+        """Return the number of replicas that have a call. Raises `UnacknowledgedError`, unless the flow decides.
+
+        Behind Sentinels the call is always repeated: a master without replicas may be about to be replaced.
+        """
+        pool = self.pool
+        is_required = call.replicas == CONFIGURED or pool.sentinels
+        wanted = call.replicas if call.replicas > 0 else pool.options.replicas if is_required else 0
+        if not wanted:
+            return 0
+        wait_ms = max(1, int(min(pool.options.wait_ms, (until - boottime()) * 800)))
+        acks: int = await connection.exchange(("WAIT", wanted, wait_ms), pool.timeout(until))
+        if acks < wanted and is_required:
+            raise UnacknowledgedError(f"{acks} of {wanted} replicas acknowledged")
+        return acks

@@ -1,0 +1,177 @@
+"""The connection that a flow keeps while it waits: one to block on, or a subscription.
+
+Each belongs to one server. When the key moves to another server, because of its slot or a failover, the next step opens
+a connection there: a waiter would never be woken at the old one.
+
+Where no more connections are allowed, a waiter does without one. It pauses, and its flow asks again.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+import redis
+from redis.exceptions import MovedError, RedisError, ResponseError
+
+from konductor_core.drivers._async.server import PROBE_INTERVAL
+from konductor_core.drivers.failures import is_demoted, is_full, is_moving
+from konductor_core.drivers.tasks.connection import AsyncConnection
+from konductor_core.drivers.tasks.runtime import AsyncFlag
+from konductor_core.drivers.topology.pools import Borrowed
+from konductor_core.flows.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
+from konductor_core.values.clock import LOOK, boottime
+from konductor_core.values.interruptions import reraise_interruption, tolerate
+
+if TYPE_CHECKING:
+    from konductor_core.drivers._async.routing import AsyncServers
+    from konductor_core.drivers._async.server import AsyncServer
+    from konductor_core.drivers.tasks.subscriptions import AsyncSubscription
+    from konductor_core.flows.steps import Call, Step
+
+__all__ = ["AsyncSession"]
+
+SERVER_GRACE: Final = 5.0
+"""Seconds that the server may be late to end a blocking command by itself. After that, the connection is dead."""
+DENIED_PAUSE: Final = 5.0
+"""Seconds between the questions of a waiter whose user may not subscribe to the channel."""
+ASK_INTERVAL: Final = 2.0
+"""Seconds between the questions of a waiter without a connection: less than half a claim window."""
+
+
+class AsyncSession:
+    """Performs the waiting steps of one flow. To connect may take `connect_timeout` seconds."""
+
+    def __init__(self, servers: AsyncServers, connect_timeout: float, stop: AsyncFlag | None = None) -> None:
+        self._servers = servers
+        self._connect_timeout = connect_timeout
+        self._stop = stop
+        self._server: AsyncServer | None = None
+        self._held: _Blocker | AsyncSubscription | None = None
+
+    async def perform(self, step: Step) -> Any:  # noqa: ANN401 - each step has its own result
+        """Perform a step that waits. Raises `RedisError`."""
+        if isinstance(step, Pause):
+            return await self._pause(step.seconds)
+        if isinstance(step, Send):
+            return await self._send(step.call)
+        if isinstance(step, Receive):
+            return await step.sent.receive(step.seconds, step.then)
+        if not isinstance(step, (Block, Subscribe, Listen)):
+            raise TypeError(f"a flow yielded {step!r}")
+        try:
+            return await self._wait(step, boottime() + min(step.connect_timeout, self._connect_timeout))
+        except RedisError as error:
+            reraise_interruption(error)
+            if not is_full(error) and not (self._held and self._held.is_withdrawn):
+                self._lost(error)
+                raise
+        self.close()
+        if isinstance(step, Subscribe):
+            return None
+        await self._pause(min(step.seconds, ASK_INTERVAL))
+        return RESUBSCRIBED
+
+    def close(self) -> None:
+        """Return or close the connection. This does not wait, so no cancellation interrupts it."""
+        held, self._held = self._held, None
+        if held:
+            held.close()
+
+    async def _wait(self, step: Block | Subscribe | Listen, connect_until: float) -> str | None:
+        server = await self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
+        if isinstance(step, Listen):
+            await server.probe(step.channel, step.seconds)
+        held = self._held
+        if held and (server is not self._server or held.place != server.pool.place or isinstance(step, Subscribe)):
+            self.close()
+        self._server, held = server, self._held
+        if isinstance(step, Block):
+            if not isinstance(held, _Blocker):
+                self._held = held = _Blocker(server.pool, await server.pool.borrow_for_wait(connect_until))
+            return await held.wait(step.keys, step.seconds)
+        if held is None or isinstance(held, _Blocker) or isinstance(step, Subscribe):
+            self._held = await server.subscriptions.subscribe(step.channel, connect_until)
+            return RESUBSCRIBED if isinstance(step, Listen) else None
+        if held.is_denied:
+            await self._pause(min(step.seconds, DENIED_PAUSE))
+            return RESUBSCRIBED
+        return await held.listen(min(step.seconds, PROBE_INTERVAL))
+
+    async def _send(self, call: Call) -> _Blocker | None:
+        """Send a call on the connection of the last wait, and hand that over."""
+        if isinstance(held := self._held, _Blocker):
+            with tolerate(RedisError):
+                await held.send(call)
+                self._held = None
+                return held
+        self.close()
+        return None
+
+    async def _pause(self, seconds: float) -> bool:
+        """Wait for `seconds` of the boot clock; return whether the flow was told to stop."""
+        end, stop = boottime() + seconds, self._stop or AsyncFlag()
+        while (left := end - boottime()) > 0 and not await stop.wait(min(left, LOOK)):
+            pass
+        return stop.is_set()
+
+    def _lost(self, error: RedisError) -> None:
+        """Close the connection after an error, and record what it says about the servers."""
+        held, server = self._held, self._server
+        self.close()
+        if held and server and isinstance(error, MovedError):
+            self._servers.follow(error, server)
+        elif held and server and not is_moving(error):
+            if is_demoted(error):
+                server.pool.leave(held.place.term)
+            self._servers.lost(server)
+
+
+class _Blocker(Borrowed[AsyncConnection]):
+    """Blocks on lists. It stays blocked between two waits, and so misses no message. Its methods raise `RedisError`.
+
+    The client's clock ends a wait: an idle server looks at its timeouts only ten times a second.
+    """
+
+    _overdue = 0.0
+    """While a reply is due: the moment by which a wait must end, or at which a call was sent."""
+
+    async def wait(self, keys: tuple[str, ...], seconds: float) -> str | None:
+        """Return the next message, or None after `seconds`."""
+        if not self._overdue:
+            block = self.pool.options.block
+            self._overdue = boottime() + block + SERVER_GRACE  # before sending, which may be interrupted
+            await self.connection.send(("BLPOP", *keys, str(block)))
+        try:
+            reply = await self.connection.read(min(seconds, self._overdue - boottime()))
+        except redis.TimeoutError as error:
+            reraise_interruption(error)
+            if boottime() >= self._overdue:
+                raise
+            return None
+        self._overdue = 0.0
+        return str(reply[1]) if reply else None
+
+    async def send(self, call: Call) -> None:
+        """Send a call in place of the next wait."""
+        self._overdue = boottime()
+        await self.connection.send(call.words)
+
+    async def receive(self, seconds: float, then: Call | None) -> Answer:
+        """Return the answer to the call, or to another one that is sent after it. Then return the connection."""
+        try:
+            if then:
+                await self.send(then)
+                with tolerate(ResponseError):
+                    await self.connection.read(seconds)
+            reply = await self.connection.read(seconds)
+            sent, self._overdue = self._overdue, 0.0
+            return Answer(sent, reply, 0, boottime())
+        finally:
+            self.close()
+
+    def close(self) -> None:
+        """Return the connection, or close it if a reply is still due."""
+        if self._overdue:
+            self.pool.drop(self.connection)
+        else:
+            self.pool.release(self.connection)

@@ -1,0 +1,137 @@
+# Made from konductor_core/drivers/_async/pool.py by `make generate`: edit that file.
+"""The connections of a client to one server.
+
+A call always gets a connection, even where the server or the process allows fewer connections than there are waits. A
+wait never takes the last one. A call that finds none waits for that of another call, and takes that of a wait.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+import redis
+from redis.exceptions import RedisError, ResponseError
+
+from konductor_core.drivers._sync.sentinels import Sentinels
+from konductor_core.drivers.eviction import INFO, is_unchecked, warn_of_eviction
+from konductor_core.drivers.failures import is_full
+from konductor_core.drivers.threads.connection import Connection
+from konductor_core.drivers.threads.runtime import Background, Flag
+from konductor_core.drivers.topology.pools import Lender, check_open_files
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import tolerate
+
+if TYPE_CHECKING:
+    from konductor_core.drivers.options import Options, Target
+    from konductor_core.drivers.topology.sentinels import SentinelList
+
+__all__ = ["ConnectionPool"]
+
+FULL_PAUSE: Final = 2.0
+"""Seconds for which waits open no connection after one was refused."""
+TAKEOVER_PAUSES: Final = (0.05, 0.1, 0.2, 0.4, 0.8)
+"""Seconds that a call waits for another call's connection, before each connection that it takes from a wait."""
+MIN_OPEN_TIMEOUT: Final = 1.0
+"""Seconds for each step of opening a connection, even if its caller has less: it then serves the next call."""
+HELLO: Final = ("HELLO", "2")
+"""Its reply has the server's role. Unlike ROLE, every user may send it."""
+
+
+class ConnectionPool(Lender[Connection]):
+    """Connections that callers share. All methods but `close` raise `RedisError`."""
+
+    def __init__(self, options: Options, target: Target | SentinelList) -> None:
+        super().__init__(options, target)
+        self.background: Background = Background()
+
+    @property
+    def sentinels(self) -> Sentinels | None:
+        """The Sentinels that name the server, if there are any."""
+        return self._target if isinstance(self._target, Sentinels) else None
+
+    def borrow_new(self, until: float) -> Connection:
+        """Return a new connection for a call."""
+        if self.known:
+            check_open_files()  # the call may take over a connection instead
+        return self._open(until)
+
+    def take_over(self, error: RedisError, until: float) -> Connection:
+        """Return the connection of another call, or a new one in place of a wait's, after `error` refused one."""
+        self._full_until = boottime() + FULL_PAUSE
+        for seconds in TAKEOVER_PAUSES:
+            if connection := self._next_idle(min(until, boottime() + seconds)):
+                return connection
+            if boottime() >= until:
+                break
+            self._withdraw()
+            try:
+                return self._open(until)
+            except RedisError as again:
+                if not is_full(again):
+                    raise
+        raise error
+
+    def borrow_for_wait(self, until: float, *, shared: bool = False) -> Connection:
+        """Return a connection for a wait. A call may take it over, unless it is `shared`.
+
+        Behind Sentinels it is a new one: an idle one may still lead to a former master. Elsewhere it is the one that
+        has answered last, since a wait would not notice that its connection has died.
+        """
+        connection = None if self.sentinels or len(self._idle) <= 1 else self.borrow_idle(newest=True)
+        if connection is None:
+            if boottime() < self._full_until:
+                raise redis.ConnectionError("Too many connections")
+            check_open_files()
+            connection = self._open(until)
+        connection.is_waiting = not shared
+        return connection
+
+    def close(self) -> None:
+        """Close all connections for good. Those who use one get an error."""
+        self._closed = True
+        self.disconnect()
+        for connection in self._connections():
+            connection.shut_down()
+        if self.sentinels:
+            self.sentinels.close()
+            self.sentinels.background.ended()
+        self.background.ended()
+
+    def _next_idle(self, until: float) -> Connection | None:
+        while not (connection := self.borrow_idle()) and boottime() < until:
+            released = Flag()
+            self._takers.append(released.set)
+            released.wait(until - boottime())
+            with tolerate(ValueError):  # it was woken
+                self._takers.remove(released.set)
+        return connection
+
+    def _open(self, until: float) -> Connection:
+        self._check_open()
+        seconds = max(MIN_OPEN_TIMEOUT, until - boottime())
+        return self.background.within(until, lambda: self._connect(seconds), late=self.release)
+
+    def _connect(self, seconds: float) -> Connection:
+        target: Target = self._target  # type: ignore[assignment]
+        if sentinels := self.sentinels:
+            sentinels.listen(self.follow)
+            self.follow(target := sentinels.master())
+        connection, timeout = Connection(self.options, target), min(seconds, self.options.timeout)
+        try:
+            self._add(connection)
+            connection.open(seconds)
+            if sentinels:
+                with suppress(ResponseError):  # the command may be renamed
+                    sentinels.check_role(connection.exchange(HELLO, timeout))
+                if target != self._master:
+                    raise redis.ConnectionError("another server is the master now")  # noqa: TRY301 - to drop it
+            if self.options.may_ask_info and is_unchecked(target):
+                with suppress(ResponseError):  # not every user may ask
+                    warn_of_eviction(connection.exchange(INFO, timeout))
+            self.known = True
+            self._check_open()  # it may have been closed meanwhile
+        except BaseException:
+            self.drop(connection)
+            raise
+        return connection

@@ -1,0 +1,113 @@
+# Made from konductor_core/drivers/_async/routing.py by `make generate`: edit that file.
+"""Route a step to the server that has its key. Servers connect when they are first used."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING, TypeAlias
+
+from redis.exceptions import MovedError, RedisError, ResponseError
+
+from konductor_core.drivers._sync.pool import ConnectionPool
+from konductor_core.drivers._sync.sentinels import Sentinels
+from konductor_core.drivers._sync.server import Server
+from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import reraise_interruption
+
+if TYPE_CHECKING:
+    from konductor_core.drivers.topology.deployment import Deployment
+
+__all__ = ["Servers", "servers_of"]
+
+
+class Single:
+    """The server of a deployment without Redis Cluster: standalone, or the master that Sentinels name."""
+
+    def __init__(self, deployment: Deployment) -> None:
+        self._server = Server(ConnectionPool(deployment.options, deployment.target(Sentinels)))
+        self._reloader = deployment.reloader(Sentinels)
+
+    @property
+    def patience(self) -> float:
+        """Seconds for which to retry a call, because a failover may be in progress."""
+        return sentinels.patience if (sentinels := self._server.pool.sentinels) else 0.0
+
+    def owner(self, _key: str, _until: float = inf) -> Server:
+        """Return the server that has a key."""
+        if self._reloader:
+            self._reloader.apply(self._server.pool)
+        return self._server
+
+    def masters(self) -> list[Server]:
+        """Return all servers that have keys."""
+        return [self.owner("")]
+
+    def lost(self, server: Server) -> None:
+        """Close idle connections, after a connection broke or the server refused to serve."""
+        server.pool.disconnect()
+        if self._reloader:
+            self._reloader.invalidate()
+
+    def follow(self, _error: MovedError, _server: Server) -> None:
+        """Do not follow a redirection: the URL is that of one server."""
+
+    def close(self) -> None:
+        """Close all connections for good."""
+        self._server.pool.close()
+
+
+class Cluster:
+    """The masters of a cluster."""
+
+    patience = 0.0
+
+    def __init__(self, deployment: Deployment) -> None:
+        options, seeds = deployment.options, deployment.url.hosts
+        self._map = SlotMap(seeds, lambda address: Server(ConnectionPool(options, address)), options.remap)
+
+    def owner(self, key: str, until: float = inf) -> Server:
+        """Return the server that has a key. Raises `RedisError`."""
+        if self._map.stale:
+            self._learn(until)
+        return self._map.owner(key)
+
+    def masters(self) -> list[Server]:
+        """Return all servers that have keys. Raises `RedisError`."""
+        self._learn(inf)
+        return self._map.masters()
+
+    def lost(self, server: Server) -> None:
+        """Close idle connections, after a connection broke or the server refused to serve. Its slots may have moved."""
+        server.pool.disconnect()
+        self._map.lose(server)
+
+    def follow(self, error: MovedError, server: Server) -> Server:
+        """Return the server that a MOVED from `server` points to, and remember it."""
+        return self._map.follow(error, server)
+
+    def close(self) -> None:
+        """Close all connections for good."""
+        for server in self._map.close():
+            server.pool.close()
+
+    def _learn(self, until: float) -> None:
+        """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""
+        problem: RedisError = ResponseError(NOT_SERVED)
+        for address in self._map.candidates():
+            try:
+                if rows := (self._map.at(address).perform(SLOTS, (boottime() + until) / 2)).reply:
+                    self._map.learn(rows, address)
+                    return
+            except RedisError as error:
+                reraise_interruption(error)
+                problem = error
+        raise problem
+
+
+Servers: TypeAlias = Single | Cluster
+
+
+def servers_of(deployment: Deployment) -> Servers:
+    """Return the servers of a deployment."""
+    return Cluster(deployment) if deployment.url.topology == "cluster" else Single(deployment)

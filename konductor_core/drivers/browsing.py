@@ -1,0 +1,70 @@
+"""Read what no single object has: the changes of a namespace, and the keys of all namespaces. For threads only."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from redis.exceptions import RedisError
+
+from konductor_core.drivers._sync.waits import Session
+from konductor_core.drivers.failures import is_unsupported
+from konductor_core.drivers.retries import Attempts
+from konductor_core.drivers.threads.runtime import sleep
+from konductor_core.flows.steps import RESUBSCRIBED, Command, Listen
+from konductor_core.values.clock import boottime
+from konductor_core.values.identity import Kind
+from konductor_core.values.interruptions import reraise_interruption
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from konductor_core.drivers._sync.driver import Driver
+
+__all__ = ["nudges", "scan"]
+
+KINDS: Final = {kind.key: kind for kind in Kind}
+SCANNED: Final = 1_000
+"""Keys that one SCAN looks at. It takes the server less than a millisecond."""
+
+
+def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kind, str] | None]:
+    """Yield each object that a nudge channel names, and None after each subscription and quiet interval."""
+    session, attempts = Session(driver.servers, driver.call_timeout), Attempts(driver.retries)
+    quiet_at = boottime() + interval
+    try:
+        while True:
+            try:
+                message = session.perform(Listen(channel, max(0.0, quiet_at - boottime())))
+            except RedisError as error:
+                reraise_interruption(error)
+                sleep(attempts.pause(error, driver.failure(error)))
+                continue
+            if message is None and boottime() < quiet_at:
+                continue
+            if message is None or message == RESUBSCRIBED:
+                attempts = Attempts(driver.retries)
+                yield None
+            else:
+                word, _, name = message.partition("/")
+                if kind := KINDS.get(word):  # else it is `pod/<uid>` for the controller, or a user wrote it
+                    yield kind, name
+            quiet_at = boottime() + interval
+    finally:
+        session.close()
+
+
+def scan(driver: Driver, pattern: str) -> set[str] | None:
+    """Return the keys of all masters that match a pattern, or None if the user may not. Raises `Unavailable`."""
+    keys: set[str] = set()
+    try:
+        for server in driver.servers.masters():
+            cursor = ""
+            while cursor != "0":
+                step = Command(("SCAN", cursor or "0", "MATCH", pattern, "COUNT", SCANNED))
+                cursor, names = server.perform(step).reply
+                keys.update(names)
+    except RedisError as error:
+        if is_unsupported(error):
+            return None
+        raise driver.failure(error) from None
+    return keys

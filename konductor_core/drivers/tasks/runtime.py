@@ -1,0 +1,208 @@
+"""Concurrency for asyncio that finishes its clean-up, however often a task is cancelled."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+from asyncio import sleep
+from collections.abc import Callable, Coroutine
+from contextlib import nullcontext, suppress
+from math import inf
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeAlias, TypeVar
+
+from konductor_core.drivers.failures import no_answer
+from konductor_core.values.clock import boottime
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncGenerator, Awaitable
+
+__all__ = [
+    "AsyncBackground",
+    "AsyncCallLimit",
+    "AsyncFlag",
+    "AsyncLocal",
+    "at_most",
+    "call_back",
+    "check_callback",
+    "finish",
+    "outlast",
+    "sleep",
+]
+
+T = TypeVar("T")
+Work: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
+CALLS_AT_ONCE: Final = 16
+"""The limit of concurrent calls. The server runs one function at a time, so more would only open more connections."""
+_CLEANUPS: Final[set[asyncio.Task[Any]]] = set()
+"""The clean-ups that a client waits for before it closes its connections."""
+
+
+def at_most(seconds: float) -> asyncio.Timeout:
+    """Return `asyncio.timeout` for a time that may be infinite."""
+    return asyncio.timeout(None if seconds == inf else seconds)
+
+
+async def outlast(task: asyncio.Future[Any]) -> asyncio.CancelledError | None:
+    """Wait until a task has ended. Return the cancellation that the caller has missed meanwhile, for it to raise."""
+    cancellation = None
+    anyio = sys.modules.get("anyio")  # without a shield, it would cancel this task in every turn of the event loop
+    with anyio.CancelScope(shield=True) if anyio else nullcontext():
+        while not task.done():
+            try:
+                await asyncio.wait({task})
+            except asyncio.CancelledError as error:
+                cancellation = cancellation or error
+    return cancellation
+
+
+async def finish(work: Work[object], *, needs_connections: bool = True) -> None:
+    """Do a clean-up to its end, which it must reach by itself. A cancellation is raised afterwards."""
+    cancellation = None
+    while True:
+        task = asyncio.create_task(work())
+        if needs_connections:
+            _CLEANUPS.add(task)
+            task.add_done_callback(_CLEANUPS.discard)
+        cancellation = await outlast(task) or cancellation
+        if not task.cancelled():  # `asyncio.run` cancels all tasks at its end, and then waits for the caller
+            break
+    if error := cancellation or task.exception():
+        raise error
+
+
+def check_callback(function: object, name: str) -> None:
+    """Accept any callback: what an `async def` returns is awaited."""
+
+
+async def call_back(function: Callable[[T], object], argument: T) -> None:
+    """Call a callback of the program."""
+    if inspect.isawaitable(result := function(argument)):
+        await result
+
+
+class AsyncFlag:
+    """An event that can be awaited with a timeout."""
+
+    def __init__(self) -> None:
+        self._event = asyncio.Event()
+        self.set, self.is_set = self._event.set, self._event.is_set
+
+    async def wait(self, seconds: float = inf) -> bool:
+        """Wait until the flag is set, at most `seconds`; return whether it is set."""
+        with suppress(TimeoutError):
+            async with at_most(seconds):
+                await self._event.wait()
+        return self.is_set()
+
+
+class AsyncBackground:
+    """Tasks that may outlast their callers."""
+
+    def __init__(self) -> None:
+        self._tasks: set[asyncio.Task[Any]] = set()
+
+    def spawn(self, work: Work[T]) -> asyncio.Task[T]:
+        """Run `work` in a task."""
+        task = asyncio.create_task(work())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def within(self, until: float, work: Work[T], late: Callable[[T], object] | None = None) -> T:
+        """Return the result of `work`, or raise its error. Raises redis-py's `TimeoutError` at `until`.
+
+        The work goes on then, and `late` gets its result: a slow connection still serves the next call.
+        """
+
+        def hand_over(ended: asyncio.Task[T]) -> None:
+            if not ended.cancelled() and not ended.exception() and late is not None:
+                late(ended.result())
+
+        task = self.spawn(work)
+        try:
+            await asyncio.wait({task}, timeout=None if until == inf else until - boottime())
+        except BaseException:
+            task.cancel()
+            task.add_done_callback(hand_over)
+            raise
+        if task.done() and not task.cancelled():
+            return task.result()
+        task.add_done_callback(hand_over)
+        raise no_answer()
+
+    def cancel(self) -> None:
+        """Cancel all tasks."""
+        for task in self._tasks:
+            task.cancel()
+
+    async def ended(self) -> None:
+        """Wait until all tasks have ended, and the event loop has closed the connections that were aborted."""
+        while self._tasks:
+            self.cancel()  # before Python 3.12, redis-py may swallow a cancellation
+            await asyncio.wait(self._tasks, timeout=0.05)
+        await sleep(0)
+
+
+class AsyncCallLimit:
+    """The turns of concurrent calls to one server, which has answered last at `answered_at`."""
+
+    answered_at = 0.0
+
+    def __init__(self) -> None:
+        self._turns = asyncio.Semaphore(CALLS_AT_ONCE)
+        self.leave = self._turns.release
+
+    async def enter(self, until: float) -> float:
+        """Wait for a turn, and return the call's deadline. That moves on for as long as the server answers others."""
+        if not self._turns.locked():
+            await self._turns.acquire()
+            return until
+        allowed = until - boottime()
+        while (left := max(until, self.answered_at + allowed) - boottime()) > 0:
+            with suppress(TimeoutError):
+                async with at_most(left):
+                    await self._turns.acquire()
+                return max(until, self.answered_at + allowed)
+        raise no_answer()
+
+
+class AsyncLocal(Generic[T]):
+    """A value that each event loop creates for itself. It is closed at the latest when the loop ends."""
+
+    def __init__(self, create: Callable[[], T], close: Callable[[T], Awaitable[object]]) -> None:
+        self._create, self._close = create, close
+        self._values: dict[asyncio.AbstractEventLoop, tuple[T, AsyncGenerator[None]]] = {}
+
+    def get(self) -> T:
+        """Return the value of the running event loop."""
+        loop = asyncio.get_running_loop()
+        if loop not in self._values:
+            for ended in [other for other in list(self._values) if other.is_closed()]:
+                self._values.pop(ended, None)  # in place, since other threads add loops meanwhile
+            value = self._create()
+            closer = _closing(self._close, value)
+            with suppress(StopIteration):  # it has come to its `yield`
+                closer.__anext__().send(None)
+            self._values[loop] = value, closer
+        return self._values[loop][0]
+
+    async def close(self) -> None:
+        """Close the value of the running event loop, also if the caller is cancelled."""
+        value = self.get()
+
+        async def close() -> None:
+            await sleep(0)  # a task that was cancelled just now begins its clean-up
+            if cleanups := [task for task in list(_CLEANUPS) if task.get_loop() is asyncio.get_running_loop()]:
+                await asyncio.wait(cleanups)
+            await self._close(value)
+
+        await finish(close, needs_connections=False)
+
+
+async def _closing(close: Callable[[T], Awaitable[object]], value: T) -> AsyncGenerator[None]:
+    """Close a value when the event loop shuts down its generators, which `asyncio.run` does last."""
+    try:
+        yield
+    finally:
+        await close(value)

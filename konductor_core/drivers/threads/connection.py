@@ -1,0 +1,145 @@
+"""redis-py's connections, for threads."""
+
+from __future__ import annotations
+
+import _socket
+from functools import partial
+from math import inf
+from typing import TYPE_CHECKING, Any, Final
+
+import redis
+
+from konductor_core.drivers.failures import CLOSED, IO_ERRORS, is_full, is_lost, no_answer, normalized
+from konductor_core.drivers.options import certified_name, packed
+from konductor_core.drivers.topology.pools import Pooled
+from konductor_core.values.interruptions import tolerate
+
+if TYPE_CHECKING:
+    import socket
+    import ssl
+
+    from konductor_core.drivers.options import Options, Target
+    from konductor_core.flows.steps import Words
+    from konductor_core.settings.config import Route
+
+__all__ = ["Connection"]
+
+MIN_TIMEOUT: Final = 0.001
+"""Seconds. A timeout of 0 would make the socket non-blocking."""
+
+
+class _TcpConnection(redis.Connection):
+    """A connection with an optional TLS context and an optional route.
+
+    redis-py's `SSLConnection` also trusts the system's authorities, and verifies no name but the host's.
+    """
+
+    def __init__(self, tls: ssl.SSLContext | None, tls_name: str | None, route: Route | None, **arguments: Any) -> None:  # noqa: ANN401 - redis-py's
+        super().__init__(**arguments)
+        self._tls, self._tls_name = tls, tls_name or certified_name(self.host)
+        self._route, self._address = route, (self.host, self.port)
+
+    def connect(self) -> None:
+        """Connect and log in; once more if the route has led nowhere."""
+        try:
+            super().connect()
+        except redis.RedisError as error:
+            if not (self._route and is_lost(error) and not is_full(error) and self._route.renew(*self._address)):
+                raise
+            super().connect()
+
+    def _connect(self) -> socket.socket:
+        if self._route:
+            self.host, self.port = self._route.address(*self._address)
+        plain: socket.socket = super()._connect()
+        if self._tls is None:
+            return plain
+        with plain:  # detached on success
+            return self._tls.wrap_socket(plain, server_hostname=self._tls_name)
+
+
+class Connection(Pooled):
+    """A connection for one thread at a time. It never reconnects. All methods but the last two raise `RedisError`.
+
+    Deadlines, `shut_down` and the shared TLS context need parts of redis-py that have no public names.
+    """
+
+    _redis: Any = None
+    _socket: Any = None
+    """fakeredis has none."""
+    _timeout = inf
+
+    def __init__(self, options: Options, target: Target) -> None:
+        self.options = options
+        self.target = target
+        self._is_new, self._ended = True, False
+
+    def open(self, seconds: float) -> None:
+        """Connect, and log in. Each reply may take `seconds`."""
+        options, target = self.options, self.target
+        arguments = options.of(target, options.credentials.read(), seconds)
+        context = options.tls.get() if options.tls else None
+        if options.kind or isinstance(target, str):
+            self._redis = (options.kind or redis.UnixDomainSocketConnection)(**arguments)
+            if context:
+                self._redis._wrap_socket_with_ssl = partial(context.wrap_socket, server_hostname=target[0])  # noqa: SLF001
+        else:
+            self._redis = _TcpConnection(context, options.tls_name, options.route, **arguments)
+        try:
+            self._redis.connect()
+        except IO_ERRORS as error:
+            raise normalized(error, target, is_new=True) from None
+        self._socket = None if options.is_fake else self._redis._sock  # noqa: SLF001
+        if options.tls and not context:
+            options.tls.share(self._socket.context)
+
+    def exchange(self, command: Words, seconds: float | None = None) -> Any:  # noqa: ANN401 - any reply
+        """Send a command, and return its reply as `read` does."""
+        self.send(command, seconds)
+        return self.read(seconds)
+
+    def send(self, command: Words, seconds: float | None = None) -> None:
+        """Send a command. That takes up to `seconds` if it is long and the server does not read."""
+        if self._ended:
+            raise redis.ConnectionError(CLOSED)
+        data = packed(self._redis, command)
+        try:
+            if seconds != self._timeout:
+                self._limit(seconds)
+            self._redis.send_packed_command(data, check_health=False)
+        except IO_ERRORS as error:
+            self._ended = True
+            raise normalized(error, self.target, is_new=self._is_new) from None
+        self._is_new = False
+
+    def read(self, seconds: float | None = None) -> Any:  # noqa: ANN401 - any reply
+        """Return the next reply. After `seconds`, by default the socket timeout, it can still be read later."""
+        try:
+            if seconds != self._timeout:
+                self._limit(seconds)
+            if self._socket is None and not self._redis.can_read(self._timeout):
+                raise no_answer()
+            return self._redis.read_response(disconnect_on_error=False)
+        except IO_ERRORS as error:
+            raise normalized(error, self.target) from None
+
+    def _limit(self, seconds: float | None) -> None:
+        self._timeout = self.options.timeout if seconds is None else max(MIN_TIMEOUT, seconds)
+        if self._socket is not None:
+            self._socket.settimeout(self._timeout)
+
+    def shut_down(self) -> None:
+        """End the connection. Another thread that uses it gets an error."""
+        self._ended = True
+        with tolerate(OSError):  # it may be closed
+            if isinstance(self._socket, _socket.socket):
+                # The method of an SSLSocket would end TLS first, and the other thread go on without it.
+                _socket.socket.shutdown(self._socket, _socket.SHUT_RDWR)
+            elif self._socket is not None:  # that of gevent or eventlet
+                self._socket.shutdown(_socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        """Close the connection. In a forked child, it stays open for the parent."""
+        self._ended = True
+        if self._redis is not None:
+            self._redis.disconnect()

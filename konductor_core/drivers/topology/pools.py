@@ -1,0 +1,213 @@
+"""The bookkeeping of a connection pool: which connections are idle, which wait, and which lead to a former master."""
+
+from __future__ import annotations
+
+import resource
+import socket
+import weakref
+from collections import deque
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+
+import redis
+
+from konductor_core.drivers.failures import CLOSED, normalized
+from konductor_core.drivers.retries import reuse_timeout
+from konductor_core.drivers.topology.sentinels import SentinelList
+from konductor_core.values.clock import boottime
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from konductor_core.drivers.options import Address, Options, Target
+
+__all__ = ["Borrowed", "Lender", "Place", "Pooled", "check_open_files"]
+
+SILENCE: Final = 0.5
+"""Seconds without a reply after which idle connections are not trusted either."""
+KEPT_WHEN_FULL: Final = 2
+"""Idle connections that a pool keeps once it was refused one: other processes need the rest."""
+
+
+class Place(NamedTuple):
+    """The server that new connections lead to, as far as a client can tell one from another.
+
+    `term` counts how often a server turned out to be no master any more. `master` is what the Sentinels named.
+    """
+
+    term: int
+    master: Address | None
+
+
+def check_open_files() -> None:
+    """Raise a `RedisError` if less than an eighth of the files that this process may open is left.
+
+    The program itself needs the rest. The lowest free file descriptor tells how many files are open.
+    """
+    limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    try:
+        with socket.socket() as lowest:
+            if 0 < limit < lowest.fileno() * 8 / 7:
+                raise redis.ConnectionError("Too many open files: the rest is for the program itself")
+    except OSError as error:
+        raise normalized(error, None) from None
+
+
+class Pooled:
+    """A connection as its pool sees it. It was opened in `term`. A call can withdraw one that `is_waiting`."""
+
+    target: Target
+    term = 0
+    is_waiting = is_withdrawn = False
+
+    def shut_down(self) -> None:
+        """End the connection, which another thread or task uses."""
+        raise NotImplementedError
+
+    def close(self) -> None:
+        """Close the connection."""
+        raise NotImplementedError
+
+
+C = TypeVar("C", bound=Pooled)
+
+
+class Lender(Generic[C]):
+    """The connections to one server. `target` is that server, or the Sentinels that name it.
+
+    The pool refers weakly to borrowed connections, so one that an exception has taken from its borrower is closed.
+    """
+
+    borrow_for_wait: Callable[..., Any]
+    background: Any
+
+    def __init__(self, options: Options, target: Target | SentinelList) -> None:
+        self.options = options
+        self._target = target
+        self._master: Address | None = None
+        self._idle: deque[C] = deque()
+        self._all: set[weakref.ref[C]] = set()
+        self._takers: deque[Callable[[], object]] = deque()  # wake the calls that wait for an idle connection
+        self._full_until = 0.0
+        self._closed = False
+        self.term = 0
+        self.latency = 0.0
+        """Seconds that the last call took."""
+        self.known = False
+        """True once the server has accepted a connection of this process."""
+
+    @property
+    def place(self) -> Place:
+        """The server that new connections lead to: another one after a failover, by Sentinels, name or proxy."""
+        return Place(self.term, self._master)
+
+    def timeout(self, until: float, *, is_reused: bool = False) -> float:
+        """Return the seconds to wait for one reply. On a connection that `is_reused`, time is left for another try."""
+        left = until - boottime()
+        if is_reused and (shorter := reuse_timeout(left, self.latency)) < left:
+            left = shorter
+        return self.options.timeout if self.options.timeout < left else left  # noqa: FURB136 - on the path of each call
+
+    def borrow_idle(self, *, newest: bool = False) -> C | None:
+        """Return the connection that has been idle for longest, or the `newest`, or None."""
+        if not self._idle:  # neither a signal nor another thread comes between this line and the next
+            return None
+        return self._idle.pop() if newest else self._idle.popleft()
+
+    def release(self, connection: C) -> None:
+        """Take back a connection on which no reply is due."""
+        is_spare = self._full_until and len(self._idle) >= KEPT_WHEN_FULL
+        if self._closed or connection.term != self.term or connection.is_withdrawn or is_spare:
+            self.drop(connection)
+            return
+        connection.is_waiting = False
+        self._idle.append(connection)
+        if self._takers:
+            self._takers.popleft()()
+
+    def drop(self, connection: C) -> None:
+        """Close a borrowed connection."""
+        self._all.discard(weakref.ref(connection))
+        connection.close()
+
+    def give_up(self, connection: C, sent: float) -> None:
+        """Close a borrowed connection on which a reply is due to a command that was sent at `sent`.
+
+        If the server or the path to it has vanished, all connections are as silent as this one. To find that out one by
+        one would take longer than a lease lasts.
+        """
+        self.drop(connection)
+        if boottime() > sent + SILENCE:
+            self.disconnect()
+
+    def leave(self, term: int) -> None:
+        """Use no more connections of `term`: the server is no master any more, or may not be."""
+        if term == self.term:
+            self.term = term + 1
+            self.disconnect()
+
+    def note_refusal(self, term: int) -> None:
+        """Leave a server that has refused a write on a connection of `term`, as a former master does."""
+        if isinstance(self._target, SentinelList) and term == self.term:
+            self._target.rotate()
+        self.leave(term)
+
+    def move(self, options: Options, target: Target | SentinelList) -> None:
+        """Use another server from now on, or other options."""
+        if isinstance(self._target, SentinelList):
+            self._target.close()
+        self.options, self._target, self._master = options, target, None
+        self.leave(self.term)
+
+    def follow(self, master: Address) -> None:
+        """Note the master that Sentinels name. If it is a new one, end all other connections, also those in use."""
+        former, self._master = self._master, master
+        if former not in {None, master}:
+            self.leave(self.term)
+            for connection in self._connections():
+                if connection.target != master:
+                    connection.shut_down()
+
+    def disconnect(self) -> None:
+        """Close all idle connections."""
+        while connection := self.borrow_idle():
+            self.drop(connection)
+
+    def _connections(self) -> list[C]:
+        return [connection for reference in list(self._all) if (connection := reference())]
+
+    def _withdraw(self) -> None:
+        """End the connection of one wait, if there is any."""
+        for connection in self._connections():
+            if connection.is_waiting:
+                connection.is_waiting, connection.is_withdrawn = False, True
+                connection.shut_down()
+                return
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise redis.ConnectionError(CLOSED)
+
+    def _add(self, connection: C) -> None:
+        """Count a connection that is being opened. Raises `RedisError` if the URL does not allow so many."""
+        connection.term = self.term
+        self._all.add(weakref.ref(connection, self._all.discard))
+        if 0 < self.options.limit < len(self._all):
+            raise redis.ConnectionError("Too many connections")
+
+
+class Borrowed(Generic[C]):
+    """A connection that a wait has borrowed, and the `place` that it leads to."""
+
+    def __init__(self, pool: Lender[C], connection: C) -> None:
+        self.pool = pool
+        self.place = pool.place  # read after connecting, which asks the Sentinels
+        self.connection = connection
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """True if a call has taken the connection."""
+        return self.connection.is_withdrawn
+
+    def close(self) -> None:
+        """Close the connection, since messages may still come."""
+        self.pool.drop(self.connection)

@@ -1,0 +1,106 @@
+"""The slot map of a Redis Cluster: which master has which keys."""
+
+from __future__ import annotations
+
+import random
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+
+import redis
+from redis.crc import REDIS_CLUSTER_HASH_SLOTS, key_slot
+from redis.exceptions import MovedError, ResponseError
+
+from konductor_core.drivers.failures import CLOSED
+from konductor_core.flows.steps import Command
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from konductor_core.drivers.options import Address, Remap
+
+__all__ = ["NOT_SERVED", "SLOTS", "UNKNOWN_HOST", "SlotMap"]
+
+SLOTS: Final = Command(("CLUSTER", "SLOTS"))
+UNKNOWN_HOST: Final = ("", "?", None)
+"""In place of its own host, if a server does not know it. The client then uses the host that it asked."""
+
+NOT_SERVED: Final = "CLUSTERDOWN Hash slot not served"
+"""The error of servers and clients for a slot without a master."""
+
+S = TypeVar("S")
+
+
+class SlotMap(Generic[S]):
+    """The masters of a cluster and their slots. `make` returns a server; `remap` translates announced addresses."""
+
+    def __init__(self, seeds: tuple[Address, ...], make: Callable[[Address], S], remap: Remap | None) -> None:
+        self._remap = remap
+        self._seeds = seeds
+        self._make = make
+        self._servers: dict[Address, S] = {}
+        self._owners: list[Address | None] = [None] * REDIS_CLUSTER_HASH_SLOTS
+        self._doubted: set[Address] = set()  # those that were lost, or asked for the map, since the last map
+        self._closed = False
+        self.stale = True
+
+    def close(self) -> list[S]:
+        """Use no more servers. Return those that were used, for the caller to close."""
+        self._closed = True
+        return list(self._servers.values())
+
+    def at(self, address: Address) -> S:
+        """Return the server at an address. Raises `ConnectionError` after `close`."""
+        if self._closed:
+            raise redis.ConnectionError(CLOSED)
+        return self._servers.get(address) or self._servers.setdefault(address, self._make(address))
+
+    def owner(self, key: str) -> S:
+        """Return the server that has a key. Raises `ResponseError` if none has it."""
+        address = self._owners[key_slot(key.encode())]
+        if address is None:
+            self.stale = True
+            raise ResponseError(NOT_SERVED)
+        return self.at(address)
+
+    def masters(self) -> list[S]:
+        """Return all servers that have slots."""
+        return [self.at(address) for address in dict.fromkeys(self._owners) if address]
+
+    def lose(self, server: S) -> None:
+        """Ask for a new map before the next call, and this server last."""
+        self._doubted.update([address for address, each in list(self._servers.items()) if each is server])
+        self.stale = True
+
+    def learn(self, rows: list[Any], asked: Address) -> None:
+        """Replace the map by a reply of CLUSTER SLOTS: rows of first slot, last slot, master and replicas."""
+        owners: list[Address | None] = [None] * len(self._owners)
+        for first, last, master, *_ in rows:
+            address = self._reached(master[0], master[1], asked)
+            owners[int(first) : int(last) + 1] = [address] * (int(last) + 1 - int(first))
+        self._owners = owners
+        self._doubted = set()
+        self.stale = False
+
+    def follow(self, error: MovedError, server: S) -> S:
+        """Return the new owner of the slot that a MOVED from `server` names, and remember it."""
+        asked = next(address for address, each in list(self._servers.items()) if each is server)
+        address = self._reached(error.host, error.port, asked)
+        self._owners[error.slot_id] = address
+        return self.at(address)
+
+    def candidates(self) -> Iterator[Address]:
+        """Yield the servers to ask for the map: the known masters in random order, then those of the URL.
+
+        If the caller gives up on a silent one, the next attempt begins with another.
+        """
+        known = list({address for address in self._owners if address})
+        random.shuffle(known)
+        known += [seed for seed in self._seeds if seed not in known]
+        for address in sorted(known, key=self._doubted.__contains__):
+            self._doubted.add(address)
+            yield address
+
+    def _reached(self, host: str | None, port: int, asked: Address) -> Address:
+        """Return the address at which this process reaches a node that the server at `asked` has announced."""
+        address = (asked[0] if host in UNKNOWN_HOST else str(host), int(port))
+        host, port = self._remap(address) if self._remap else address
+        return host, int(port)
