@@ -4,10 +4,13 @@ import itertools
 import json
 import re
 import signal
+from types import SimpleNamespace
 
 import pytest
 import yaml
 
+from koncli.verbs import watch
+from konductor_core.values.identity import Kind
 from tests.cli.running import Cli
 
 OBJECTS = """\
@@ -177,6 +180,21 @@ def test_watching_prints_a_row_for_each_change_until_the_object_is_gone(both: Cl
     ended = watching.end(signal.SIGTERM)
     assert ended.code == 143
     assert ended.out.count("NAME") == 1
+
+
+def test_watching_prints_no_row_for_an_object_that_was_read_again_and_has_not_changed(cli, monkeypatch):
+    class Twice:
+        def __init__(self, _client, *, read, **_):
+            self._read = read
+
+        def follow(self, _tell):
+            for _ in range(2):
+                yield self._read((Kind.BARRIER, "b"))
+
+    cli.k.barrier("b").define(1)
+    monkeypatch.setattr(watch, "Follower", Twice)
+    app = SimpleNamespace(client=lambda: cli.k, states=lambda _: [cli.k.barrier("b").status()])
+    assert len(list(watch.changes(app, cli.k.barrier("b").resolve(), None))) == 1
 
 
 def test_watching_a_kind_sees_new_objects(cli: Cli) -> None:
