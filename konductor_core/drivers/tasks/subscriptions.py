@@ -14,7 +14,6 @@ import redis
 from redis.exceptions import NoPermissionError, RedisError
 
 from konductor_core.drivers.failures import no_answer
-from konductor_core.drivers.tasks.runtime import at_most
 
 if TYPE_CHECKING:
     from konductor_core.drivers.tasks.connection import AsyncConnection
@@ -32,15 +31,31 @@ class AsyncSubscription:
         self._hub = hub
         self.channel = channel
         self.place = hub.place
-        self.messages: asyncio.Queue[str | RedisError] = asyncio.Queue()
+        self._messages: deque[str | RedisError] = deque()
+        self._wakeup: asyncio.Future[None] | None = None
+
+    def deliver(self, message: str | RedisError) -> None:
+        """Pass a message, or the error that broke the connection, to `listen`."""
+        self._messages.append(message)
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._wakeup is not None and not self._wakeup.done():
+            self._wakeup.set_result(None)
 
     async def listen(self, seconds: float) -> str | None:
-        """Return the next message, or None after `seconds`. Raises the error that broke the connection."""
-        try:
-            async with at_most(seconds):
-                message = await self.messages.get()
-        except TimeoutError:
-            return None
+        """Return the next message, or None after `seconds`. Raises the error that broke the connection.
+
+        One message may wake thousands of tasks, and a future costs less than a queue with a timeout.
+        """
+        if not self._messages:
+            loop = asyncio.get_running_loop()
+            self._wakeup, timer = loop.create_future(), loop.call_later(seconds, self._wake)
+            try:
+                await self._wakeup
+            finally:
+                timer.cancel()
+        message = self._messages.popleft() if self._messages else None
         if isinstance(message, RedisError):
             raise message
         return message
@@ -89,7 +104,7 @@ class _Hub:
             while self._unconfirmed:
                 self._unconfirmed.popleft().set_result(False)
             for subscription in set().union(*self._subscriptions.values()):
-                subscription.messages.put_nowait(error)
+                subscription.deliver(error)
             for task in self._tasks:
                 task.cancel()
 
@@ -121,7 +136,7 @@ class _Hub:
             if kind == "subscribe":
                 self._unconfirmed.popleft().set_result(True)
             for subscription in self._subscriptions.get(channel, ()) if kind == "message" else ():
-                subscription.messages.put_nowait(text)
+                subscription.deliver(text)
 
 
 class AsyncSubscriptions:
