@@ -18,7 +18,7 @@ from konductor_core.certificates.secret import now
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import ENABLED_LABEL, WEBHOOK
 from konductor_core.values.identity import ObjectRef
-from konductor_webhook.configuration import SERVICE_PORT, configurations
+from konductor_webhook.server.configuration import SERVICE_PORT, configurations
 from tests.controller.program import cpu_seconds
 from tests.controller.stage import eventually
 from tests.e2e.cluster import kubectl

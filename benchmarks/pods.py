@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final
 from benchmarks import report
 from benchmarks.figures import Line, Target, at_most, line
 from konductor_core.client import Konductor
-from konductor_webhook.limits import LEAST_MEMORY
+from konductor_webhook.injection.limits import LEAST_MEMORY
 from tests.support.topologies import TlsServer
 
 if TYPE_CHECKING:

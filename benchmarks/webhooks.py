@@ -17,13 +17,13 @@ from aiohttp import web
 from konductor_core.certificates.material import Lifetimes, server_names
 from konductor_core.controller.watches.access import configuration
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
-from konductor_webhook.cluster import Cluster
-from konductor_webhook.configuration import MUTATE
-from konductor_webhook.containers import SLIM_IMAGE, Defaults
-from konductor_webhook.lookups import Gates, Jobs
-from konductor_webhook.references import NamespaceLimits, Objects
-from konductor_webhook.rotation import Certificate, Files, Shared
-from konductor_webhook.serve import Listening, serve
+from konductor_webhook.injection.containers import SLIM_IMAGE, Defaults
+from konductor_webhook.kube.cluster import Cluster
+from konductor_webhook.kube.lookups import Gates, Jobs
+from konductor_webhook.kube.references import NamespaceLimits, Objects
+from konductor_webhook.server.configuration import MUTATE
+from konductor_webhook.server.rotation import Certificate, Files, Shared
+from konductor_webhook.server.serve import Listening, serve
 
 
 async def konductor(port: int, health_port: int) -> None:

@@ -24,7 +24,7 @@ from typing import Final
 import yaml
 
 from konductor_core.models.crd_schema import crds
-from konductor_webhook.configuration import configurations
+from konductor_webhook.server.configuration import configurations
 from tools.binaries import find
 from tools.dashboard import dashboard
 from tools.lua_library import build
@@ -37,7 +37,7 @@ CHART: Final = Path(__file__).resolve().parent.parent / "deploy/chart"
 NAMESPACE: Final = "konductor-system"
 _HEAD: Final = "# Made by `make generate` from {source}. Do not edit.\n"
 _CONFIGURATIONS: Final = """\
-{{{{- /* Made by `make generate` from webhook/konductor_webhook/configuration.py. Do not edit. */ -}}}}
+{{{{- /* Made by `make generate` from webhook/konductor_webhook/server/configuration.py. Do not edit. */ -}}}}
 {{{{- if .Values.webhook.enabled }}}}
 {text}{{{{- end }}}}
 """

@@ -19,7 +19,7 @@ _PROJECT: Final = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="ut
 VERSION: Final[str] = _PROJECT["version"]
 
 _CHART: Final = "deploy/chart/Chart.yaml"
-_WEBHOOK: Final = "webhook/konductor_webhook/containers.py"
+_WEBHOOK: Final = "webhook/konductor_webhook/injection/containers.py"
 _FILES: Final = (
     _CHART,
     _WEBHOOK,

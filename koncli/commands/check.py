@@ -56,7 +56,7 @@ def examine(parts: list[Part], namespace: str | None = None) -> Report:
     from konductor_core.check.pipeline import Pipeline, home_of
     from konductor_core.models.manifests import is_of_other_group
     from konductor_webhook.admit import review
-    from konductor_webhook.containers import Defaults
+    from konductor_webhook.injection.containers import Defaults
 
     gates: dict[Any, Any] = {}
     refused = [

@@ -11,7 +11,7 @@ from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import Variables
 from konductor_core.values.amounts import leased_object
 from konductor_webhook.admit import review
-from konductor_webhook.containers import Defaults
+from konductor_webhook.injection.containers import Defaults
 
 
 def pod(annotation, value, command=("true",)):

@@ -18,7 +18,7 @@ from konductor_core.controller.observability.stalls import Stalls
 from konductor_core.models import SPECS, STATUSES, Holder, Listener, Waiter
 from konductor_core.pods.annotations import CONTROLLER, SYSTEM_NAMESPACE
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_webhook.app import Metrics as WebhookMetrics
+from konductor_webhook.server.app import Metrics as WebhookMetrics
 from tests.deploy.rendering import named, render
 from tests.support import needs
 

@@ -10,7 +10,7 @@ import promql_parser
 import pytest
 
 from konductor_core.controller.observability.monitoring import Metrics
-from konductor_webhook.app import Metrics as WebhookMetrics
+from konductor_webhook.server.app import Metrics as WebhookMetrics
 from tests.deploy.rendering import CHART, ROOT, named, render
 from tools.dashboard import PANELS
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-import konductor_webhook.cluster
+import konductor_webhook.kube.cluster
 from konductor_core.controller.watches import access
 from konductor_core.kube_client import Rule
 from konductor_core.models.registry import SPECS
@@ -71,15 +71,15 @@ def _reads(rule: Rule, resource: str) -> bool:
 
 
 def test_the_webhook_is_granted_exactly_what_its_code_does() -> None:
-    assert {rule for rule, _, _ in granted(base(), WEBHOOK)} == konductor_webhook.cluster.RULES
+    assert {rule for rule, _, _ in granted(base(), WEBHOOK)} == konductor_webhook.kube.cluster.RULES
     with_given = {rule for rule, _, _ in granted(render("given-certificate"), WEBHOOK)}
-    assert with_given == konductor_webhook.cluster.READ_RULES
+    assert with_given == konductor_webhook.kube.cluster.READ_RULES
 
 
 def test_of_secrets_and_configurations_the_webhook_reaches_only_its_own() -> None:
     for rule, where, name in granted(base(), WEBHOOK):
         assert where == (NAMESPACE if rule.resource in {"secrets", "configmaps"} else "")
-        assert name == ("" if rule.verb == "create" or rule in konductor_webhook.cluster.READ_RULES else WEBHOOK)
+        assert name == ("" if rule.verb == "create" or rule in konductor_webhook.kube.cluster.READ_RULES else WEBHOOK)
 
 
 def test_who_may_view_or_edit_a_namespace_may_do_so_with_every_kind() -> None:

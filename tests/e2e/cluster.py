@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import yaml
 
-from konductor_webhook.containers import SLIM_IMAGE
+from konductor_webhook.injection.containers import SLIM_IMAGE
 from tests.deploy.rendering import ROOT
 from tests.support import needs
 from tests.support.servers import until

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_webhook.containers import SLIM_IMAGE
+from konductor_webhook.injection.containers import SLIM_IMAGE
 from tests.deploy.rendering import ROOT
 from tests.docs.blocks import PAGES, blocks
 from tests.docs.shell import Shell

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import aiohttp
 import pytest
 
-from konductor_webhook.budget import Budget
-from konductor_webhook.inject import MAX_CONTAINERS
-from konductor_webhook.rotation import Certificate
+from konductor_webhook.injection.inject import MAX_CONTAINERS
+from konductor_webhook.server.budget import Budget
+from konductor_webhook.server.rotation import Certificate
 from tests.support.certificates import Authority
 from tests.support.servers import PATIENCE
 from tests.webhook.pods import pod

@@ -7,7 +7,7 @@ import subprocess
 import tarfile
 from typing import TYPE_CHECKING, Final
 
-from konductor_webhook.containers import RESOURCES
+from konductor_webhook.injection.containers import RESOURCES
 from tests.support import needs
 from tools.podman import Podman
 

@@ -13,8 +13,8 @@ import kmock
 from kubernetes.aio.client import Configuration
 
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
-from konductor_webhook.cluster import Cluster
-from konductor_webhook.configuration import configurations
+from konductor_webhook.kube.cluster import Cluster
+from konductor_webhook.server.configuration import configurations
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

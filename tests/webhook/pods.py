@@ -6,8 +6,8 @@ from functools import cache
 from typing import Any, Final
 
 from konductor_core.pods.annotations import PREFIX
-from konductor_webhook.containers import Defaults
-from konductor_webhook.inject import Injection, inject
+from konductor_webhook.injection.containers import Defaults
+from konductor_webhook.injection.inject import Injection, inject
 from tests.deploy.rendering import against_kubernetes
 
 DEFAULTS: Final = Defaults(image="example.org/slim:1")

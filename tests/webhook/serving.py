@@ -15,8 +15,8 @@ from aiohttp import web
 
 from konductor_core.certificates.material import Lifetimes, Material, renewed, server_names
 from konductor_core.certificates.secret import now
-from konductor_webhook.app import Server
-from konductor_webhook.rotation import Certificate
+from konductor_webhook.server.app import Server
+from konductor_webhook.server.rotation import Certificate
 from tests.webhook.pods import DEFAULTS
 
 if TYPE_CHECKING:

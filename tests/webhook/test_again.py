@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from konductor_webhook.inject import inject
+from konductor_webhook.injection.inject import inject
 from tests.webhook.pods import (
     DEFAULTS,
     Pod,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from konductor_core.models import SPECS
-from konductor_webhook.configuration import configurations
-from konductor_webhook.templates import TEMPLATES
+from konductor_webhook.server.configuration import configurations
+from konductor_webhook.validation.templates import TEMPLATES
 from tests.deploy.rendering import against_kubernetes
 
 MUTATING, VALIDATING = configurations("konductor-system")

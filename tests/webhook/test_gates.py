@@ -10,8 +10,8 @@ import pytest
 
 from konductor_core.pods.annotations import MIRROR_LABEL
 from konductor_core.values.identity import API_VERSION, GROUP, VERSION
-from konductor_webhook import lookups
-from konductor_webhook.lookups import Gates
+from konductor_webhook.kube import lookups
+from konductor_webhook.kube.lookups import Gates
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.serving import review, serving
 

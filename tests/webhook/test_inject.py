@@ -9,13 +9,13 @@ import pytest
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL
-from konductor_webhook.containers import Defaults
-from konductor_webhook.environment import PodJob
-from konductor_webhook.inject import inject
+from konductor_webhook.injection.containers import Defaults
+from konductor_webhook.injection.environment import PodJob
+from konductor_webhook.injection.inject import inject
 from tests.webhook.pods import DEFAULTS, INDEX, JOB, admitted, container, env, init_names, injected, named, pod
 
 if TYPE_CHECKING:
-    from konductor_webhook.inject import Injection
+    from konductor_webhook.injection.inject import Injection
 
 CONNECTION = {
     "KONDUCTOR_CONNECTION_DIR": "/var/run/konductor-connection",

@@ -10,7 +10,7 @@ import kmock
 import pytest
 
 from konductor_core.errors import InvalidInput
-from konductor_webhook.lookups import Jobs
+from konductor_webhook.kube.lookups import Jobs
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.pods import INDEX, JOB, pod
 

@@ -13,7 +13,7 @@ import pytest
 
 from konductor_core.certificates.material import Lifetimes
 from konductor_core.certificates.secret import now
-from konductor_webhook.rotation import Certificate, Shared, keep_loaded
+from konductor_webhook.server.rotation import Certificate, Shared, keep_loaded
 from tests.support.servers import PATIENCE
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.pods import pod

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from konductor_webhook.containers import Defaults
-from konductor_webhook.inject import inject
+from konductor_webhook.injection.containers import Defaults
+from konductor_webhook.injection.inject import inject
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.pods import DEFAULTS, admitted, container, init_names, pod
 from tests.webhook.serving import review, serving

@@ -7,7 +7,7 @@ import re
 import yaml
 
 from konductor_core import __version__
-from konductor_webhook.containers import SLIM_IMAGE, Defaults
+from konductor_webhook.injection.containers import SLIM_IMAGE, Defaults
 from tests.deploy.rendering import ROOT
 from tests.webhook.pods import admitted
 

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import PREFIX, Annotation
 from konductor_webhook.admit import mutate, validate
-from konductor_webhook.containers import Defaults
-from konductor_webhook.inject import inject
+from konductor_webhook.injection.containers import Defaults
+from konductor_webhook.injection.inject import inject
 from konductor_webhook.review import Request
 from tests.webhook.pods import DEFAULTS, container, init_names, problems
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from konductor_webhook.inject import inject
-from konductor_webhook.limits import Limits
+from konductor_webhook.injection.inject import inject
+from konductor_webhook.injection.limits import Limits
 from tests.webhook.pods import DEFAULTS, admitted, container, injected, named, pod
 
 ASKED = {"wait-barrier": "a", "acquire-semaphore": "s"}

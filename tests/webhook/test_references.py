@@ -11,8 +11,8 @@ import pytest
 from konductor_core.models import SPECS
 from konductor_core.values.identity import GROUP, VERSION, Kind
 from konductor_core.values.quantities import Amount
-from konductor_webhook.limits import Limits, fitted, limits_of
-from konductor_webhook.references import NamespaceLimits, Objects
+from konductor_webhook.injection.limits import Limits, fitted, limits_of
+from konductor_webhook.kube.references import NamespaceLimits, Objects
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.pods import container, named, pod
 from tests.webhook.serving import applied, review, serving

@@ -12,7 +12,7 @@ import pytest
 from konductor_core.certificates.material import Lifetimes, server_names
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
-from konductor_webhook.rotation import Certificate, Files, Shared, keep_loaded
+from konductor_webhook.server.rotation import Certificate, Files, Shared, keep_loaded
 from tests.support.certificates import Authority
 from tests.support.servers import PATIENCE
 from tests.webhook.api import CONFIGURATIONS, Api, cluster_of
@@ -20,7 +20,7 @@ from tests.webhook.api import CONFIGURATIONS, Api, cluster_of
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from konductor_webhook.cluster import Cluster
+    from konductor_webhook.kube.cluster import Cluster
 
 pytestmark = pytest.mark.server
 

@@ -9,7 +9,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from konductor_webhook.app import MAX_BODY
+from konductor_webhook.server.app import MAX_BODY
 from tests.webhook.pods import admitted, container, init_names, pod
 from tests.webhook.serving import applied, material, review, serving
 

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.errors import InvalidInput
 from konductor_core.values.identity import GROUP, VERSION, Kind
-from konductor_webhook.references import Objects
+from konductor_webhook.kube.references import Objects
 from tests.webhook.api import cluster_of
 from tests.webhook.pods import init_names, injected, named, pod
 from tests.webhook.serving import applied, review, serving

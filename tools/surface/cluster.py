@@ -13,9 +13,9 @@ from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.models.crd_schema import crds
 from konductor_core.pods import annotations as marks
 from konductor_core.values.guests import SHARED_WITH
-from konductor_webhook.app import Metrics as WebhookMetrics
-from konductor_webhook.containers import Defaults
-from konductor_webhook.inject import inject
+from konductor_webhook.injection.containers import Defaults
+from konductor_webhook.injection.inject import inject
+from konductor_webhook.server.app import Metrics as WebhookMetrics
 from tools.surface.entries import ROOT
 
 if TYPE_CHECKING:

@@ -11,18 +11,18 @@ from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import MIRROR_LABEL
 from konductor_core.values.identity import GROUP, Kind
 from konductor_core.values.shapes import mapping, text
-from konductor_webhook.environment import NO_JOB
-from konductor_webhook.inject import inject
-from konductor_webhook.objects import check_deletion, check_object, referred, refuse_cycle, search_from
+from konductor_webhook.injection.environment import NO_JOB
+from konductor_webhook.injection.inject import inject
 from konductor_webhook.review import Request, Verdict, difference
-from konductor_webhook.templates import TEMPLATES, inspect, misplaced
+from konductor_webhook.validation.objects import check_deletion, check_object, referred, refuse_cycle, search_from
+from konductor_webhook.validation.templates import TEMPLATES, inspect, misplaced
 
 if TYPE_CHECKING:
     from konductor_core.gates.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
-    from konductor_webhook.containers import Defaults
-    from konductor_webhook.environment import PodJob
+    from konductor_webhook.injection.containers import Defaults
+    from konductor_webhook.injection.environment import PodJob
 
 __all__ = ["gate_search", "is_new_pod", "mutate", "review", "validate"]
 

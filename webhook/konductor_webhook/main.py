@@ -19,12 +19,12 @@ from konductor_core.settings.redis_url import DEFAULT_PORT, parse_redis_url
 from konductor_core.values.durations import SECOND, to_ms
 from konductor_core.values.names import check_namespace
 from konductor_core.values.quantities import Amount
-from konductor_webhook.containers import SLIM_IMAGE, Defaults
+from konductor_webhook.injection.containers import SLIM_IMAGE, Defaults
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_webhook.serve import Listening
+    from konductor_webhook.server.serve import Listening
 
 __all__ = ["main"]
 
@@ -151,7 +151,7 @@ def _redis(url: str) -> dict[str, Any]:
 
 
 def _listening(options: dict[str, Any]) -> Listening:
-    from konductor_webhook.serve import Listening
+    from konductor_webhook.server.serve import Listening
 
     host, _, port = options["listen"].rpartition(":")
     for number in (port, str(options["health_port"])):
@@ -169,12 +169,12 @@ def _listening(options: dict[str, Any]) -> Listening:
 
 async def _run(defaults: Defaults, namespace: str, certificates: Path | None, listening: Listening) -> None:
     from konductor_core.certificates.material import Lifetimes, server_names
-    from konductor_webhook.cluster import Cluster, in_cluster
-    from konductor_webhook.deletions import Deletions
-    from konductor_webhook.lookups import Gates, Jobs
-    from konductor_webhook.references import NamespaceLimits, Objects
-    from konductor_webhook.rotation import Files, Shared
-    from konductor_webhook.serve import serve
+    from konductor_webhook.kube.cluster import Cluster, in_cluster
+    from konductor_webhook.kube.deletions import Deletions
+    from konductor_webhook.kube.lookups import Gates, Jobs
+    from konductor_webhook.kube.references import NamespaceLimits, Objects
+    from konductor_webhook.server.rotation import Files, Shared
+    from konductor_webhook.server.serve import serve
 
     try:
         configuration = in_cluster()

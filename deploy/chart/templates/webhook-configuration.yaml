@@ -1,4 +1,4 @@
-{{- /* Made by `make generate` from webhook/konductor_webhook/configuration.py. Do not edit. */ -}}
+{{- /* Made by `make generate` from webhook/konductor_webhook/server/configuration.py. Do not edit. */ -}}
 {{- if .Values.webhook.enabled }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration

@@ -10,7 +10,7 @@ from koncli.local.control.arrivals import LocalArrivals
 from konductor_core.errors import KonductorError
 from konductor_core.flows.objects import resolve
 from konductor_core.values.identity import Kind
-from konductor_webhook.containers import VOLUME_NAME
+from konductor_webhook.injection.containers import VOLUME_NAME
 
 if TYPE_CHECKING:
     from collections.abc import Callable

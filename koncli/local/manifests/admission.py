@@ -9,15 +9,15 @@ from konductor_core import __version__
 from konductor_core.pods.annotations import JOB_INDEX, RUN_DIRECTORY, Annotation
 from konductor_core.values.shapes import mapping, named
 from konductor_webhook.admit import review
-from konductor_webhook.containers import FILES, FILES_MOUNT, SLIM_IMAGE, VOLUME_NAME, Defaults
-from konductor_webhook.environment import CONNECTION, JOB_NAME, JOB_UID
-from konductor_webhook.inject import inject
+from konductor_webhook.injection.containers import FILES, FILES_MOUNT, SLIM_IMAGE, VOLUME_NAME, Defaults
+from konductor_webhook.injection.environment import CONNECTION, JOB_NAME, JOB_UID
+from konductor_webhook.injection.inject import inject
 
 if TYPE_CHECKING:
     from koncli.local.fields import Refusals
     from koncli.local.manifests.standins import Programs
     from konductor_core.values.identity import ObjectRef
-    from konductor_webhook.environment import PodJob
+    from konductor_webhook.injection.environment import PodJob
 
 RUN_VARIABLE: Final = "KONDUCTOR_RUN_DIRECTORY"
 """Names the variable that tells the sidecar the path of the shared volume, which differs without mounts."""

@@ -16,7 +16,7 @@ from koncli.local.pods.references import CONFIG, SECRET, Import, Reference
 from koncli.local.pods.values import Identity, environment, expand, resolve
 from koncli.local.pods.volumes import Rewriter
 from konductor_core.errors import InvalidInput
-from konductor_webhook.sharing import refuse_spanning, refuse_uninvited
+from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvited
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping

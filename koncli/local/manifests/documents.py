@@ -42,7 +42,7 @@ from konductor_core.values.guests import listed
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.names import check_name
 from konductor_core.work.schedules import SCHEDULED, job_name
-from konductor_webhook.environment import NO_JOB, PodJob
+from konductor_webhook.injection.environment import NO_JOB, PodJob
 
 if TYPE_CHECKING:
     from datetime import tzinfo

@@ -11,8 +11,8 @@ from konductor_core.pods.annotations import COORDINATED_LABEL, JOB_INDEX, JOB_NA
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from konductor_core.values.participants import Participant
-from konductor_webhook.cluster import Cluster
-from konductor_webhook.deletions import Deletions
+from konductor_webhook.kube.cluster import Cluster
+from konductor_webhook.kube.deletions import Deletions
 from konductor_webhook.review import Request
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import CONFIG_MAPS, JOBS, NAMESPACES, PODS

@@ -11,18 +11,18 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from konductor_webhook.app import Server
-from konductor_webhook.rotation import Certificate, keep_loaded
+from konductor_webhook.server.app import Server
+from konductor_webhook.server.rotation import Certificate, keep_loaded
 
 if TYPE_CHECKING:
     import ssl
 
-    from konductor_webhook.app import Namespaces
-    from konductor_webhook.containers import Defaults
-    from konductor_webhook.deletions import Deletions
-    from konductor_webhook.lookups import Gates, Jobs
-    from konductor_webhook.references import NamespaceLimits, Objects
-    from konductor_webhook.rotation import Source
+    from konductor_webhook.injection.containers import Defaults
+    from konductor_webhook.kube.deletions import Deletions
+    from konductor_webhook.kube.lookups import Gates, Jobs
+    from konductor_webhook.kube.references import NamespaceLimits, Objects
+    from konductor_webhook.server.app import Namespaces
+    from konductor_webhook.server.rotation import Source
 
 __all__ = ["Listening", "serve"]
 

@@ -35,10 +35,17 @@ from konductor_core.pods.variables import Variables
 from konductor_core.values.shapes import items, mapping, named
 from konductor_core.work.attempts import called
 from konductor_core.work.jobs import is_within, ranges_of
-from konductor_webhook.checks import check_pod, dns_warnings, summary, unknown_containers, user_of, warnings_about
-from konductor_webhook.containers import FILES, FILES_MOUNT, VOLUME, Builder, resources_for, token_mounts
-from konductor_webhook.copies import as_copy
-from konductor_webhook.environment import (
+from konductor_webhook.injection.checks import (
+    check_pod,
+    dns_warnings,
+    summary,
+    unknown_containers,
+    user_of,
+    warnings_about,
+)
+from konductor_webhook.injection.containers import FILES, FILES_MOUNT, VOLUME, Builder, resources_for, token_mounts
+from konductor_webhook.injection.copies import as_copy
+from konductor_webhook.injection.environment import (
     CONNECTION,
     NO_JOB,
     environment,
@@ -47,9 +54,16 @@ from konductor_webhook.environment import (
     with_missing,
     work_annotations,
 )
-from konductor_webhook.limits import enough_memory, fitted
-from konductor_webhook.meshes import PROXIES, mesh_warnings
-from konductor_webhook.placement import are_adjacent, is_earlier_injection, is_ours, place, with_mount, with_volume
+from konductor_webhook.injection.limits import enough_memory, fitted
+from konductor_webhook.injection.meshes import PROXIES, mesh_warnings
+from konductor_webhook.injection.placement import (
+    are_adjacent,
+    is_earlier_injection,
+    is_ours,
+    place,
+    with_mount,
+    with_volume,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -57,8 +71,8 @@ if TYPE_CHECKING:
     from konductor_core.pods.coordination import Wait
     from konductor_core.values.quantities import Amount
     from konductor_core.values.shapes import Json
-    from konductor_webhook.containers import Defaults
-    from konductor_webhook.environment import PodJob
+    from konductor_webhook.injection.containers import Defaults
+    from konductor_webhook.injection.environment import PodJob
 
 __all__ = ["Injection", "inject"]
 

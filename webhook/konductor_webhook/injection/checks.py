@@ -10,7 +10,7 @@ from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import SECOND, to_text
 from konductor_core.values.identity import Kind
 from konductor_core.values.shapes import items, mapping, named, words
-from konductor_webhook.containers import VOLUME_NAME
+from konductor_webhook.injection.containers import VOLUME_NAME
 
 if TYPE_CHECKING:
     from konductor_core.pods.coordination import Acquire, Coordination

@@ -14,7 +14,7 @@ from konductor_core.work.jobs import Job
 from konductor_core.work.tombstones import LABEL, data_of
 
 if TYPE_CHECKING:
-    from konductor_webhook.cluster import Cluster
+    from konductor_webhook.kube.cluster import Cluster
     from konductor_webhook.review import Request
 
 __all__ = ["Deletions"]

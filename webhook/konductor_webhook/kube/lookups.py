@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.values.shapes import mapping, named
 from konductor_core.work.jobs import size_of
 from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
-from konductor_webhook.cluster import ApiError
-from konductor_webhook.environment import NO_JOB, PodJob, job_of
-from konductor_webhook.objects import referred, refuse_cycle
-from konductor_webhook.repeats import repeated_work, scheduled_work
+from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
+from konductor_webhook.kube.cluster import ApiError
+from konductor_webhook.kube.repeats import repeated_work, scheduled_work
+from konductor_webhook.validation.objects import referred, refuse_cycle
 
 if TYPE_CHECKING:
     from konductor_core.gates.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
-    from konductor_webhook.cluster import Cluster
+    from konductor_webhook.kube.cluster import Cluster
 
 __all__ = ["Gates", "Jobs"]
 

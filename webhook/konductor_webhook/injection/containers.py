@@ -18,7 +18,7 @@ from konductor_core.values.durations import to_text
 from konductor_core.values.names import LABEL_MAX
 from konductor_core.values.quantities import Amount, milli
 from konductor_core.values.shapes import items, mapping, named
-from konductor_webhook.limits import Limits
+from konductor_webhook.injection.limits import Limits
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -13,16 +13,16 @@ from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import TemplateVariables
 from konductor_core.values.shapes import items, mapping
-from konductor_webhook.checks import overrun
-from konductor_webhook.environment import NO_JOB
-from konductor_webhook.inject import inject
-from konductor_webhook.limits import problems
+from konductor_webhook.injection.checks import overrun
+from konductor_webhook.injection.environment import NO_JOB
+from konductor_webhook.injection.inject import inject
+from konductor_webhook.injection.limits import problems
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.values.shapes import Json
-    from konductor_webhook.containers import Defaults
+    from konductor_webhook.injection.containers import Defaults
 
 __all__ = ["TEMPLATES", "Template", "acquire_namespace", "coordination", "inspect", "is_known", "misplaced"]
 

@@ -13,14 +13,14 @@ from konductor_core.pods.annotation_values import Values
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
-from konductor_webhook.cluster import ApiError
-from konductor_webhook.limits import Limits, limits_of
-from konductor_webhook.sharing import refuse_spanning, refuse_uninvited
+from konductor_webhook.injection.limits import Limits, limits_of
+from konductor_webhook.kube.cluster import ApiError
+from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvited
 
 if TYPE_CHECKING:
     from konductor_core.pods.coordination import Coordination, Target
     from konductor_core.values.shapes import Json
-    from konductor_webhook.cluster import Cluster
+    from konductor_webhook.kube.cluster import Cluster
 
 __all__ = ["NamespaceLimits", "Objects"]
 

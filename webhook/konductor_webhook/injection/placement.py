@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.pods.annotations import RUN_DIRECTORY
 from konductor_core.values.shapes import items, named, words
-from konductor_webhook.containers import PREFIX, PROGRAM, VOLUME_NAME
-from konductor_webhook.meshes import mesh_positions
+from konductor_webhook.injection.containers import PREFIX, PROGRAM, VOLUME_NAME
+from konductor_webhook.injection.meshes import mesh_positions
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

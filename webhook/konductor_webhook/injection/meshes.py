@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
     from konductor_core.values.shapes import Json
-    from konductor_webhook.containers import Defaults
+    from konductor_webhook.injection.containers import Defaults
 
 __all__ = ["PROXIES", "mesh_positions", "mesh_warnings"]
 

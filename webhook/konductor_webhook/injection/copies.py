@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL, SCHEDULING_GATE, WORK, Annotation
 from konductor_core.values.participants import COPY, VARIABLES
 from konductor_core.values.shapes import items, mapping, named
-from konductor_webhook.placement import place
+from konductor_webhook.injection.placement import place
 
 if TYPE_CHECKING:
     from konductor_core.values.shapes import Json

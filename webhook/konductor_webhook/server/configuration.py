@@ -22,8 +22,8 @@ from konductor_core.pods.annotations import (
     Annotation,
 )
 from konductor_core.values.identity import GROUP, VERSION
-from konductor_webhook.copies import MARKS
-from konductor_webhook.objects import IN_USE
+from konductor_webhook.injection.copies import MARKS
+from konductor_webhook.validation.objects import IN_USE
 
 __all__ = ["MUTATE", "SERVICE_PORT", "VALIDATE", "configurations"]
 

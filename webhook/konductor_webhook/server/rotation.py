@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from konductor_core.certificates.material import Lifetimes
-    from konductor_webhook.cluster import Cluster
+    from konductor_webhook.kube.cluster import Cluster
 
 __all__ = ["Certificate", "Files", "Shared", "Source", "keep_loaded"]
 

@@ -19,22 +19,22 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, gene
 from konductor_core.errors import InvalidInput, KonductorError
 from konductor_core.values.shapes import mapping
 from konductor_webhook.admit import gate_search, is_new_pod, mutate, validate
-from konductor_webhook.budget import Budget
-from konductor_webhook.cluster import ApiError
-from konductor_webhook.configuration import MUTATE, VALIDATE
-from konductor_webhook.environment import PodJob
+from konductor_webhook.injection.environment import PodJob
+from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.review import Verdict, answer, read
-from konductor_webhook.templates import TEMPLATES, acquire_namespace, coordination, is_known
+from konductor_webhook.server.budget import Budget
+from konductor_webhook.server.configuration import MUTATE, VALIDATE
+from konductor_webhook.validation.templates import TEMPLATES, acquire_namespace, coordination, is_known
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from konductor_webhook.containers import Defaults
-    from konductor_webhook.deletions import Deletions
-    from konductor_webhook.lookups import Gates, Jobs
-    from konductor_webhook.references import NamespaceLimits, Objects
+    from konductor_webhook.injection.containers import Defaults
+    from konductor_webhook.kube.deletions import Deletions
+    from konductor_webhook.kube.lookups import Gates, Jobs
+    from konductor_webhook.kube.references import NamespaceLimits, Objects
     from konductor_webhook.review import Request
-    from konductor_webhook.rotation import Certificate
+    from konductor_webhook.server.rotation import Certificate
 
 __all__ = ["MAX_BODY", "Metrics", "Namespaces", "Server"]
 

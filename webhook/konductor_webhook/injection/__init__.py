@@ -1,0 +1,1 @@
+"""Changes a pod as its annotations ask for. Pure."""

@@ -1,0 +1,1 @@
+"""Checks pod templates and Konductor's objects. Pure."""
