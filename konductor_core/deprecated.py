@@ -8,6 +8,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from importlib.machinery import ModuleSpec
     from types import ModuleType
 
@@ -91,10 +92,13 @@ def moved_name(former: str, name: str, *modules: str) -> object:
 
 
 class _FormerModules:
-    """The finder and loader of the modules in `MOVED`. Python asks it only for modules that have no file."""
+    """The finder and loader of a package's former modules. Python asks it only for modules that have no file."""
+
+    def __init__(self, package: str, moved: Mapping[str, str]) -> None:
+        self._present = {package + former: package + present for former, present in moved.items()}
 
     def find_spec(self, name: str, _path: object, _target: object = None) -> ModuleSpec | None:
-        if not name.startswith(PACKAGE) or name.removeprefix(PACKAGE) not in MOVED:
+        if name not in self._present:
             return None
         from importlib.util import spec_from_loader
 
@@ -104,12 +108,12 @@ class _FormerModules:
         """Let Python create an empty module."""
 
     def exec_module(self, module: ModuleType) -> None:
-        present = import_module(PACKAGE + MOVED[module.__name__.removeprefix(PACKAGE)])
+        present = import_module(self._present[module.__name__])
         warn_renamed(module.__name__, "the names in konductor_core" if "._" in present.__name__ else present.__name__)
         kept = {"__all__", "__getattr__"}
         vars(module).update({name: each for name, each in vars(present).items() if name[0] != "_" or name in kept})
 
 
-def keep_former_modules() -> None:
-    """Let `import` find the modules in `MOVED`."""
-    sys.meta_path.append(_FormerModules())
+def keep_former_modules(package: str = PACKAGE, moved: Mapping[str, str] = MOVED) -> None:
+    """Let `import` find modules by their former names. `package` ends with a dot."""
+    sys.meta_path.append(_FormerModules(package, moved))

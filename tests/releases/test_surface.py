@@ -30,6 +30,15 @@ def test_a_former_module_has_the_names_of_the_present_one(name):
     assert all(getattr(former, each) is getattr(present, each) for each in getattr(present, "__all__", ()))
 
 
+@pytest.mark.parametrize(
+    ("module", "name"), [("inject", "inject"), ("templates", "TEMPLATES"), ("lookups", "Jobs"), ("app", "Server")]
+)
+def test_the_modules_of_the_webhook_have_their_former_paths(module, name):
+    sys.modules.pop(f"konductor_webhook.{module}", None)
+    with pytest.warns(DeprecationWarning, match=f"konductor_webhook.{module} is deprecated: use"):
+        assert hasattr(importlib.import_module(f"konductor_webhook.{module}"), name)
+
+
 @pytest.mark.parametrize("module", ["konductor_core.identity", "konductor_core.values.identity"])
 def test_a_module_that_was_split_still_has_its_names(module):
     program = f"from {module} import Owner, check_name, workload_of\nprint(check_name(workload_of('load-x7k2p')))"

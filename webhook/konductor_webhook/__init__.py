@@ -1,1 +1,13 @@
 """The admission webhook: injects containers into annotated pods, and validates templates and objects."""
+
+from konductor_core.deprecated import keep_former_modules
+
+_FOLDERS = {
+    "injection": "checks containers copies environment inject limits meshes placement",
+    "kube": "cluster deletions lookups references repeats",
+    "server": "app budget configuration rotation serve",
+    "validation": "objects sharing templates",
+}
+keep_former_modules(
+    f"{__name__}.", {name: f"{folder}.{name}" for folder, names in _FOLDERS.items() for name in names.split()}
+)
