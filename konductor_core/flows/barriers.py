@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core.errors import BarrierFailed, WaitTimeout
 from konductor_core.flows.latches import Wait, call_when_created, check_replicas, reopening, since
-from konductor_core.flows.steps import Call, Flow, Undo
+from konductor_core.flows.steps import REPORTED, Call, Flow, Undo
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -90,7 +90,6 @@ def arrive(
     *,
     name: str = "",
     request: str = "",
-    replicas: int = 0,
     pod: str = "",
     ended: Literal["", "keep", "rename"] = "",
 ) -> Flow[Arrived]:
@@ -98,14 +97,14 @@ def arrive(
 
     With the uid of a `pod`, `withdraw` takes it back. For a pod that has `ended`, a failed barrier keeps it.
     Calls with the same `request` count once and get the same answer. Raises `NotFound` after that time,
-    `BarrierFailed`, `Unavailable` (also if fewer than `replicas` acknowledged it).
+    `BarrierFailed`, `Unavailable` (also if too few replicas acknowledged it).
     """
-    call = Call(ARRIVE, keys.meta, (request or new_request_id(), *Participant.of(arrival, name), pod, ended), replicas)
+    call = Call(ARRIVE, keys.meta, (request or new_request_id(), *Participant.of(arrival, name), pod, ended), REPORTED)
     answer = yield from call_when_created(keys, call, exist_ms)
     code, _, epoch, cycle, arrived, expected, _, phase, reason = answer.reply
     if code == Code.FAILED:
         raise BarrierFailed(f"{keys.id} has failed: {reason}", hint=reopening(keys))
-    check_replicas(answer, replicas, f"the arrival at {keys.id}", "arrive again under the same id")
+    check_replicas(answer, f"the arrival at {keys.id}", "arrive again under the same id")
     return Arrived(
         counted=code == Code.ARRIVED,
         arrived=int(arrived),
@@ -124,7 +123,6 @@ def arrive_and_wait(
     exist_ms: int,
     *,
     name: str = "",
-    replicas: int = 0,
     who: str = "",
     leaves: bool = False,
 ) -> Flow[Opened]:
@@ -143,7 +141,7 @@ def arrive_and_wait(
 
     if leaves:
         yield Undo(withdrawal)
-    arrived = yield from arrive(keys, participant, exist_ms, request=request, replicas=replicas)
+    arrived = yield from arrive(keys, participant, exist_ms, request=request)
     try:
         return (yield from _Wait(keys, participant.id, arrived.cycle, arrived.epoch, who=who).run(timeout_ms))
     except WaitTimeout as error:

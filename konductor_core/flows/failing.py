@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput
 from konductor_core.flows.latches import call_when_created, check_replicas
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.names import check_text
@@ -30,23 +30,23 @@ class Transition(NamedTuple):
         return {"changed": self.changed, "phase": self.phase, **({"reason": self.reason} if self.reason else {})}
 
 
-def fail(keys: ObjectKeys, reason: str, replicas: int = 0) -> Flow[Transition]:
+def fail(keys: ObjectKeys, reason: str) -> Flow[Transition]:
     """End all waits with a reason, as one line. Raises `InvalidInput`, `NotFound`, and `Denied` if it is open."""
     line = " ".join("".join(each if each.isprintable() else " " for each in check_text(reason, "reason")).split())
     if not line:
         raise InvalidInput("reason is empty: say what has failed, for the logs of the waiters")
-    return (yield from _change(keys, "fail", (line,), replicas))
+    return (yield from _change(keys, "fail", (line,)))
 
 
-def reopen(keys: ObjectKeys, timeout_ms: int | None, detail: str, replicas: int = 0) -> Flow[Transition]:
+def reopen(keys: ObjectKeys, timeout_ms: int | None, detail: str) -> Flow[Transition]:
     """Let a failed object wait again, with all finished work. Raises `InvalidInput`, `NotFound`."""
     if timeout_ms == 0:
         raise InvalidInput("timeout 0s is too short: leave it out for that of the barrier")
-    return (yield from _change(keys, "reopen", (timeout_ms or 0, detail), replicas))
+    return (yield from _change(keys, "reopen", (timeout_ms or 0, detail)))
 
 
-def _change(keys: ObjectKeys, verb: str, args: tuple[str | int, ...], replicas: int) -> Flow[Transition]:
-    call = Call(FUNCTIONS[f"latch_{verb}"], keys.meta, (new_request_id(), *args), replicas)
+def _change(keys: ObjectKeys, verb: str, args: tuple[str | int, ...]) -> Flow[Transition]:
+    call = Call(FUNCTIONS[f"latch_{verb}"], keys.meta, (new_request_id(), *args), REPORTED)
     answer = yield from call_when_created(keys, call, 0)
     code, _, phase, reason = answer.reply
     if code == Code.OPEN:
@@ -54,5 +54,5 @@ def _change(keys: ObjectKeys, verb: str, args: tuple[str | int, ...], replicas: 
             f"{keys.id} is {phase.lower()} already, and its waiters have continued",
             hint=f"to stop later ones, reset it first: koncli {keys.kind.key} reset {keys.target}",
         )
-    check_replicas(answer, replicas, f"the change of {keys.id}", f"{verb} it again")
+    check_replicas(answer, f"the change of {keys.id}", f"{verb} it again")
     return Transition(code == Code.UPDATED, phase, reason)

@@ -8,7 +8,7 @@ from konductor_core import flows
 from konductor_core.errors import GateFailed, InvalidInput, KonductorError, Unavailable
 from konductor_core.flows import objects
 from konductor_core.flows.latches import Wait, check_replicas, since
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
@@ -137,16 +137,16 @@ def in_run(status: GateStatus) -> Flow[GateSpec]:
     return replace(status.spec, conditions=tuple(conditions))
 
 
-def override(keys: ObjectKeys, to: Literal["Open", "Closed", ""], *, replicas: int = 0) -> Flow[Overridden]:
+def override(keys: ObjectKeys, to: Literal["Open", "Closed", ""]) -> Flow[Overridden]:
     """Open or close a gate manually. With an empty `to`, its conditions decide again.
 
-    Raises `NotFound`, `Unavailable` (also if fewer than `replicas` acknowledged it).
+    Raises `NotFound`, `Unavailable` (also if too few replicas acknowledged it).
     """
-    answer = yield Call(OVERRIDE, keys.meta, (new_request_id(), to), replicas)
+    answer = yield Call(OVERRIDE, keys.meta, (new_request_id(), to), REPORTED)
     code, _, epoch, phase = answer.reply
     if code == Code.ABSENT:
         raise objects.absent(keys)
-    check_replicas(answer, replicas, f"the override of {keys.id}", "repeat it")
+    check_replicas(answer, f"the override of {keys.id}", "repeat it")
     return Overridden(changed=code == Code.UPDATED, phase=phase, epoch=epoch)
 
 

@@ -293,10 +293,10 @@ def _repeat_until_created(keys: ObjectKeys, call: Call, exist_ms: int) -> Flow[A
             yield from deadline.back_off(error)
 
 
-def check_replicas(answer: Answer, replicas: int, what: str, remedy: str) -> None:
-    """Raise `Unavailable` if fewer than `replicas` acknowledged `what`. The `remedy` counts nothing twice."""
-    if answer.acks < replicas:
+def check_replicas(answer: Answer, what: str, remedy: str) -> None:
+    """Raise `Unavailable` if too few replicas acknowledged `what`. The `remedy` counts nothing twice."""
+    if answer.acks < answer.replicas:
         raise Unavailable(
-            f"{answer.acks} of {replicas} replicas acknowledged {what}: a failover may lose it",
+            f"{answer.acks} of {answer.replicas} replicas acknowledged {what}: a failover may lose it",
             hint=f"{remedy}, which counts once; or check the replicas",
         )

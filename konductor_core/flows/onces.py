@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 from konductor_core.errors import AlreadyDone, LeaseLost, NotHolder
 from konductor_core.flows.latches import Wait, check_replicas
 from konductor_core.flows.objects import absent
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.process import new_request_id
@@ -62,7 +62,7 @@ class _Wait(Wait[Done]):
 
 
 def complete(
-    keys: ObjectKeys, holder: str, token: int | None, result: str, *, replicas: int = 0, seconds: float = math.inf
+    keys: ObjectKeys, holder: str, token: int | None, result: str, *, seconds: float = math.inf
 ) -> Flow[Completed]:
     """Mark it as done, once in each epoch. Only the same runner may repeat that.
 
@@ -70,11 +70,11 @@ def complete(
     `seconds`, too).
     """
     args = (new_request_id(), holder, "" if token is None else token, result)
-    answer = yield Call(COMPLETE, keys.meta, args, replicas, seconds)
+    answer = yield Call(COMPLETE, keys.meta, args, REPORTED, seconds)
     code, _, executor = answer.reply
     if code not in {Code.COMPLETED, Code.ALREADY}:
         raise _refusal(keys, holder, code, executor)
-    check_replicas(answer, replicas, f"the completion of {keys.id}", "complete again as the same holder")
+    check_replicas(answer, f"the completion of {keys.id}", "complete again as the same holder")
     return Completed(counted=code == Code.COMPLETED, executor=executor)
 
 

@@ -32,6 +32,7 @@ from konductor_core.flows.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
     NO_FAILOVER,
+    REPORTED,
     Answer,
     Block,
     Call,
@@ -176,7 +177,6 @@ class AcquireRequest:
         "key",
         "objects",
         "permits",
-        "replicas",
         "request",
     )
 
@@ -190,14 +190,12 @@ class AcquireRequest:
         endless: bool = False,
         priority: int = 0,
         owner: Owner,
-        replicas: int = 0,
         request: str = "",
         began: float = 0.0,
     ) -> None:
         self.objects = objects
         self.permits = permits
         self.holder = holder
-        self.replicas = replicas
         self.claims = self.is_waiting = False
         self.request = request or new_request_id()
         self.began = began
@@ -227,7 +225,7 @@ class AcquireRequest:
 
     def call(self, mode: str, seconds: float = math.inf) -> Call:
         """Return the call that queues, sends a heartbeat, or confirms a grant. `mode` is try, wait or must-exist."""
-        return Call(ACQUIRE, self.key, (*self.head, mode, *self._tail), self.replicas, seconds)
+        return Call(ACQUIRE, self.key, (*self.head, mode, *self._tail), REPORTED, seconds)
 
     def cancel(self, reason: str) -> Call:
         """Return the call that leaves every queue and releases what was granted."""
@@ -327,9 +325,9 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[Hold] | Re
 
 
 def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
-    if answer.acks < request.replicas:
+    if answer.acks < answer.replicas:
         raise Unavailable(
-            f"{answer.acks} of {request.replicas} replicas acknowledged the grant of {request.what}: it was given back",
+            f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
             hint="check the replicas, or lower KONDUCTOR_MIN_REPLICAS",
         )
     grants, sent, holder = iter(answer.reply[7:]), answer.sent, request.holder
@@ -370,7 +368,6 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     if (
         word != "granted"
         or len(numbers) != 3
-        or request.replicas
         or not all(each.isdecimal() and len(each) <= LONGEST_NUMBER for each in (*numbers, asked.now_ms))
     ):
         return None  # also for the message of an earlier release, which has only the token

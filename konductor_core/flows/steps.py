@@ -61,27 +61,30 @@ CONFIGURED: Final = -1
 """As the `replicas` of a call: as many as the client's settings say. With fewer, the call raises `Unavailable`."""
 BEHIND_SENTINELS: Final = -2
 """The same behind Sentinels, where the call is repeated at the next master; elsewhere none."""
+REPORTED: Final = -3
+"""As `CONFIGURED`, but without Sentinels the flow decides what follows from too few: see `Answer`."""
 NO_FAILOVER: Final = -1.0
 """As the `seconds` of a call: the client's call timeout, also behind Sentinels, where other calls await a failover."""
 
 
 class Answer:
-    """The reply of a function. `acks` is the number of replicas that acknowledged the call.
+    """The reply of a function. `acks` replicas have acknowledged the call, of the `replicas` that had to.
 
     It was `sent` just after that moment of the boot clock, and the reply was there at `received`.
     """
 
-    __slots__ = ("acks", "received", "reply", "sent")
+    __slots__ = ("acks", "received", "replicas", "reply", "sent")
 
-    def __init__(self, sent: float, reply: list[Any], acks: int, received: float) -> None:
+    def __init__(self, sent: float, reply: list[Any], acks: int, received: float, replicas: int = 0) -> None:
         self.sent = sent
         self.reply = reply
         self.acks = acks
         self.received = received
+        self.replicas = replicas
 
 
 class Call:
-    """Call a function of the library; the result is an `Answer`. With `replicas`, WAITs for that many.
+    """Call a function of the library; the result is an `Answer`. `replicas` is one of the rules above, or 0.
 
     `key` leads to the server. Raises `Unavailable`, at the latest after `seconds` or the client's call timeout; the
     function may still run then.

@@ -330,7 +330,6 @@ def arrive_once(
     *,
     exist_ms: int = 0,
     renames: bool = False,
-    replicas: int = 0,
 ) -> Flow[Arrived | Counted]:
     """Count an attempt at a barrier or in a wait group once in an epoch, even if a cyclic barrier has opened since.
 
@@ -340,7 +339,7 @@ def arrive_once(
     With `renames`, an arrival that a barrier has under its uid gets the ID of its work, which older clients compare.
     """
     if keys.kind is Kind.WAITGROUP:
-        return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request, replicas=replicas))
+        return (yield from waitgroups.done(keys, arrival, 1, exist_ms, name=name, request=request))
     return (
         yield from barriers.arrive(
             keys,
@@ -348,7 +347,6 @@ def arrive_once(
             exist_ms,
             name=name,
             request=request,
-            replicas=replicas,
             ended="rename" if renames else "keep",
         )
     )

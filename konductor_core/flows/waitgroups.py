@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import BelowZero, WaitGroupFailed
 from konductor_core.flows.latches import Wait, call_when_created, check_replicas, since
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.participants import Participant
@@ -88,16 +88,15 @@ def add(
     *,
     name: str = "",
     request: str = "",
-    replicas: int = 0,
 ) -> Flow[Counted]:
     """Add a member, or `count` without a name; waits up to `exist_ms` for a wait group that does not exist yet.
 
     Calls with the same `request` count once and get the same answer. Raises `NotFound`, `Unavailable`.
     """
     member, *more = Participant.of(member, name)
-    call = Call(ADD, keys.meta, (request or new_request_id(), member, count, *more), replicas)
+    call = Call(ADD, keys.meta, (request or new_request_id(), member, count, *more), REPORTED)
     answer = yield from call_when_created(keys, call, exist_ms)
-    check_replicas(answer, replicas, f"what was added to {keys.id}", "add again under the same name")
+    check_replicas(answer, f"what was added to {keys.id}", "add again under the same name")
     return _counted(answer.reply)
 
 
@@ -109,11 +108,10 @@ def done(
     *,
     name: str = "",
     request: str = "",
-    replicas: int = 0,
 ) -> Flow[Counted]:
     """Mark a member as done, or `count` without a name. Raises `BelowZero`, and the errors of `add`."""
     member, *more = Participant.of(member, name)
-    call = Call(DONE, keys.meta, (request or new_request_id(), member, count, *more), replicas)
+    call = Call(DONE, keys.meta, (request or new_request_id(), member, count, *more), REPORTED)
     answer = yield from call_when_created(keys, call, exist_ms)
     reply = answer.reply
     if reply[0] == Code.BELOW:
@@ -123,7 +121,7 @@ def done(
             f"{what}, so {count if not member else 'it'} cannot be taken off ({counter} in all are not done)",
             hint="add members before they can be done; one that was added under a name is done under that name",
         )
-    check_replicas(answer, replicas, f"what is done in {keys.id}", "be done again under the same name")
+    check_replicas(answer, f"what is done in {keys.id}", "be done again under the same name")
     return _counted(reply)
 
 

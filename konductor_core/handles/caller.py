@@ -117,7 +117,6 @@ class Caller(NamedTuple):
         priority: int,
         holder: str | None,
         *,
-        replicas: int,
         force: bool,
     ) -> AcquireRequest:
         """Return a request for so many permits of each object, all or nothing. Raises `InvalidInput`."""
@@ -135,7 +134,6 @@ class Caller(NamedTuple):
             endless=force or bool(self.owner.uid),
             priority=check_priority(priority),
             owner=self.owner,
-            replicas=replicas,
         )
 
     def ttl_ms(self, ttl: Duration, *, force: bool = False) -> int:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core import AsyncKonductor, Konductor
+from konductor_core import AsyncKonductor, Konductor, Unavailable
 from konductor_core.settings import connection
 from konductor_core.settings.config import Settings
 from tests.support.certificates import Authority
@@ -210,3 +210,29 @@ def test_a_running_program_follows_to_sentinels_with_their_password_and_replicas
             sentinels.await_other_master(former)
             until(lambda: k.mutex("m").status() and not k.driver.replicas, "the files are read again")
             assert held.release() == "released"
+
+
+@pytest.mark.parametrize("before, after", [("1", ""), ("", "1")])
+def test_a_waiter_needs_the_replicas_of_the_moment_of_its_grant(fresh_server, tmp_path, before, after):
+    server = fresh_server("valkey", tcp=True)
+    container = Container(tmp_path, server)
+    (tmp_path / "min-replicas").write_text(before)
+    settings = container.settings._replace(socket_timeout_ms=400)
+    with (
+        Konductor(server.url, namespace="etl") as other,
+        Konductor(settings=settings) as k,
+        ThreadPoolExecutor() as pool,
+    ):
+        other.mutex("m").define()
+        held = other.mutex("m").lock()
+        wait = pool.submit(k.mutex("m").lock, timeout=20)
+        until(lambda: other.mutex("m").status().waiting, "it waits")
+        (tmp_path / "min-replicas").write_text(after)
+        until(lambda: k.mutex("m").status() and k.driver.replicas == len(after), "the files are read")
+        held.release()
+        if after:
+            with pytest.raises(Unavailable, match="0 of 1 replicas"):
+                wait.result()
+            assert not other.mutex("m").status().holders
+        else:
+            assert wait.result().token > held.token

@@ -91,10 +91,10 @@ class Stage:
         self.now += after
         self._go(self._flow.send, value)
 
-    def reply(self, *reply: object, after: float = 0.0, acks: int = 0) -> None:
+    def reply(self, *reply: object, after: float = 0.0, acks: int = 0, replicas: int = 0) -> None:
         """Answer a call; it was sent now, and the reply takes `after` seconds."""
         self.at(Call)
-        self.answer(Answer(self.now, list(reply), acks, self.now + after), after=after)
+        self.answer(Answer(self.now, list(reply), acks, self.now + after, replicas), after=after)
 
     def fail(self, error: BaseException, *, after: float = 0.0) -> None:
         """Let the step raise."""

@@ -18,7 +18,7 @@ from konductor_core.errors import (
     WouldBlock,
 )
 from konductor_core.flows.permits import ACQUIRE, RENEW, AcquireRequest, Hold, acquire
-from konductor_core.flows.steps import Answer, Block, Call, Pause, Receive, Send
+from konductor_core.flows.steps import CONFIGURED, REPORTED, Answer, Block, Call, Pause, Receive, Send
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -29,13 +29,13 @@ AWAY = Unavailable("Redis at x cannot be reached", passing=True)
 SECOND = 1_000
 
 
-def a_request(*, replicas: int = 0, names: tuple[str, ...] = ("x",)) -> AcquireRequest:
+def a_request(*, names: tuple[str, ...] = ("x",)) -> AcquireRequest:
     objects = tuple(ObjectKeys("ns", Kind.SEMAPHORE, name) for name in names)
-    return AcquireRequest(objects, (1,) * len(objects), "a", owner=Owner(), replicas=replicas)
+    return AcquireRequest(objects, (1,) * len(objects), "a", owner=Owner())
 
 
-def granted(stage: Stage, token: int = 7, left: int = 30 * SECOND, *, after: float = 0.0, acks: int = 0) -> None:
-    stage.reply("granted", -1, "semaphore/x", 1, 0, 1, 1, str(token), left, after=after, acks=acks)
+def granted(stage: Stage, token: int = 7, left: int = 30 * SECOND, *, after: float = 0.0, **counts: int) -> None:
+    stage.reply("granted", -1, "semaphore/x", 1, 0, 1, 1, str(token), left, after=after, **counts)
 
 
 def queued(stage: Stage, *, look: int = -1, position: int = 1, code: str = "queued", permits: int = 3) -> None:
@@ -267,9 +267,9 @@ def test_a_paused_semaphore_is_reported() -> None:
 # ------------------------------------------------------- a grant to a waiter
 
 
-def woken(*, claims: bool, after: float = 0.0, ttl_ms: int = 30 * SECOND, replicas: int = 0) -> Stage:
+def woken(*, claims: bool, after: float = 0.0, ttl_ms: int = 30 * SECOND) -> Stage:
     """Return a flow that queued at the server's 5,000 ms, and is woken `after` seconds by a grant of 8,000 ms."""
-    request = a_request(replicas=replicas)
+    request = a_request()
     request.claims = claims
     stage = Stage(acquire(request, None), now=100.0)
     stage.reply("queued", -1, "semaphore/x", 1, 2, 3, 3, "5000", after=0.1)
@@ -307,8 +307,10 @@ def test_a_process_that_was_stopped_over_its_grant_asks_first(after: float) -> N
     assert woken(claims=True, after=after).at(Call).function == ACQUIRE
 
 
-def test_a_grant_that_replicas_must_acknowledge_is_confirmed_by_the_whole_request() -> None:
-    assert woken(claims=True, replicas=1).at(Call).replicas == 1
+def test_a_confirmation_that_the_driver_does_not_send_ahead_waits_for_replicas() -> None:
+    stage = woken(claims=True)
+    stage.answer(None)
+    assert (stage.at(Call).function, stage.at(Call).replicas) == (RENEW, CONFIGURED)
 
 
 @pytest.mark.parametrize("claims", [True, False])
@@ -472,16 +474,16 @@ def test_another_error_of_redis_ends_the_wait() -> None:
 
 
 def test_a_grant_that_enough_replicas_acknowledge_is_kept() -> None:
-    stage = Stage(acquire(a_request(replicas=2), 0))
-    assert stage.at(Call).replicas == 2
-    granted(stage, acks=2)
+    stage = Stage(acquire(a_request(), 0))
+    assert stage.at(Call).replicas == REPORTED
+    granted(stage, acks=2, replicas=2)
     assert [hold.token for hold in stage.result] == [7]
 
 
 @pytest.mark.parametrize("timeout_ms", [0, None])
 def test_a_grant_that_too_few_replicas_acknowledge_is_released(timeout_ms: int | None) -> None:
-    stage = Stage(acquire(a_request(replicas=2), timeout_ms))
-    granted(stage, acks=1)
+    stage = Stage(acquire(a_request(), timeout_ms))
+    granted(stage, acks=1, replicas=2)
     cancelled(stage, "cancelled")
     assert isinstance(stage.error, Unavailable)
     assert "1 of 2 replicas acknowledged" in str(stage.error)

@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.errors import BarrierFailed, NotFound, Replaced, Unavailable, WaitTimeout
 from konductor_core.flows.barriers import arrive, arrive_and_wait, wait
-from konductor_core.flows.steps import RESUBSCRIBED, Call, Listen, Pause, Subscribe
+from konductor_core.flows.steps import REPORTED, RESUBSCRIBED, Call, Listen, Pause, Subscribe
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -283,13 +283,13 @@ def test_a_wait_for_a_given_cycle_keeps_it_after_a_reset() -> None:
 # ----------------------------------------------------------------- arriving
 
 
-def arrived(stage: Stage, code: str = "arrived", *, cycle: str = "1", phase: str = "Waiting", acks: int = 0) -> None:
+def arrived(stage: Stage, code: str = "arrived", *, cycle: str = "1", phase: str = "Waiting", **counts: int) -> None:
     assert stage.at(Call).function == FUNCTIONS["barrier_arrive"]
     if code == "absent":
         stage.reply("absent", -1, "", "0", 0, 0, 0, "", "")
     else:
         reason = "timeout with 2/5 arrived" if code == "failed" else ""
-        stage.reply(code, -1, NOW_EPOCH, cycle, 2, 5, 5, phase, reason, acks=acks)
+        stage.reply(code, -1, NOW_EPOCH, cycle, 2, 5, 5, phase, reason, **counts)
 
 
 @pytest.mark.parametrize("code, counted", [("arrived", True), ("already", False), ("open", False)])
@@ -393,18 +393,18 @@ def test_arrive_and_wait_ends_when_a_reply_names_another_epoch(code: str) -> Non
 
 
 def test_an_arrival_that_enough_replicas_acknowledge_is_counted() -> None:
-    stage = Stage(arrive(KEYS, "a", 0, replicas=1))
-    assert stage.at(Call).replicas == 1
-    arrived(stage, acks=1)
+    stage = Stage(arrive(KEYS, "a", 0))
+    assert stage.at(Call).replicas == REPORTED
+    arrived(stage, acks=1, replicas=1)
     assert stage.result.counted
 
 
 @pytest.mark.parametrize("waits", [False, True])
 def test_an_arrival_that_too_few_replicas_acknowledge_is_an_error(waits: bool) -> None:  # noqa: FBT001
     """It may be counted, or not after a failover: to arrive again under the same id is right in both cases."""
-    flow = arrive_and_wait(KEYS, "a", None, 0, replicas=2) if waits else arrive(KEYS, "a", 0, replicas=2)
+    flow = arrive_and_wait(KEYS, "a", None, 0) if waits else arrive(KEYS, "a", 0)
     stage = Stage(flow)
-    arrived(stage, acks=1)
+    arrived(stage, acks=1, replicas=2)
     assert isinstance(stage.error, Unavailable)
     assert "1 of 2 replicas acknowledged the arrival at barrier/b" in str(stage.error)
     assert "same id" in str(stage.error.hint)

@@ -31,7 +31,7 @@ def test_a_former_module_has_the_names_of_the_present_one(name):
 
 
 @pytest.mark.parametrize(
-    ("module", "name"), [("inject", "inject"), ("templates", "TEMPLATES"), ("lookups", "Jobs"), ("app", "Server")]
+    "module, name", [("inject", "inject"), ("templates", "TEMPLATES"), ("lookups", "Jobs"), ("app", "Server")]
 )
 def test_the_modules_of_the_webhook_have_their_former_paths(module, name):
     sys.modules.pop(f"konductor_webhook.{module}", None)

@@ -80,10 +80,10 @@ def test_a_controller_of_an_earlier_release_finds_what_was_counted(bench, kind):
 
 def test_the_repeated_arrival_of_a_pod_waits_for_replicas_too(real):
     real.barrier(2, "x")
-    with Konductor(settings=real.k.settings._replace(socket_timeout_ms=1_000)) as k:
+    with Konductor(settings=real.k.settings._replace(socket_timeout_ms=1_000, min_replicas=1)) as k:
         for request in ("first", "second"):
             with pytest.raises(Unavailable, match="0 of 1 replicas"):
-                k.driver.run(upkeep.arrive_once(real.keys("x", Kind.BARRIER), pod(FIRST), request, replicas=1))
+                k.driver.run(upkeep.arrive_once(real.keys("x", Kind.BARRIER), pod(FIRST), request))
 
 
 def test_a_new_attempt_counts_in_the_next_cycle_and_an_old_one_does_not(bench):

@@ -98,8 +98,8 @@ class AsyncSession:
         return await held.listen(min(step.seconds, PROBE_INTERVAL))
 
     async def _send(self, call: Call) -> _Blocker | None:
-        """Send a call on the connection of the last wait, and hand that over."""
-        if isinstance(held := self._held, _Blocker):
+        """Send a call on the connection of the last wait, and hand that over; not if replicas must acknowledge."""
+        if isinstance(held := self._held, _Blocker) and not held.pool.options.replicas:
             with tolerate(RedisError):
                 await held.send(call)
                 self._held = None

@@ -11,7 +11,7 @@ from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
 from konductor_core.drivers.threads.runtime import CallLimit
 from konductor_core.drivers.threads.subscriptions import Subscriptions
-from konductor_core.flows.steps import CONFIGURED, Answer, Call, Command
+from konductor_core.flows.steps import CONFIGURED, REPORTED, Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
 from konductor_core.storage.library import SOURCE
 from konductor_core.values.clock import boottime
@@ -80,8 +80,8 @@ class Server:
             except ResponseError as error:
                 reraise_interruption(error)
                 reply = self._repair(connection, step, error, until)
-            acks = 0
-            if type(step) is Call and (step.replicas > 0 or (step.replicas and pool.options.replicas)):
+            acks, wanted = 0, pool.options.replicas  # as of now: the deployment may change during a wait
+            if wanted and type(step) is Call and step.replicas:
                 acks = self._acknowledged(connection, step, until)
         except BaseException as error:
             is_own = isinstance(error, RedisError) and not is_interruption(error)
@@ -95,7 +95,7 @@ class Server:
         pool.release(connection)
         self._calls.answered_at = received = boottime()
         pool.latency = received - sent
-        return Answer(sent, reply, acks, received)
+        return Answer(sent, reply, acks, received, wanted)
 
     def _repair(self, connection: Connection, step: Call | Command, error: ResponseError, until: float) -> Any:  # noqa: ANN401 - any reply
         """Get a refused call done, and return its reply. Raises `error` if that is impossible.
@@ -118,9 +118,9 @@ class Server:
         """
         pool = self.pool
         is_required = call.replicas == CONFIGURED or pool.sentinels
-        wanted = call.replicas if call.replicas > 0 else pool.options.replicas if is_required else 0
-        if not wanted:
+        if not is_required and call.replicas != REPORTED:
             return 0
+        wanted = pool.options.replicas
         wait_ms = max(1, int(min(pool.options.wait_ms, (until - boottime()) * 800)))
         acks: int = connection.exchange(("WAIT", wanted, wait_ms), pool.timeout(until))
         if acks < wanted and is_required:

@@ -99,8 +99,8 @@ class Session:
         return held.listen(min(step.seconds, PROBE_INTERVAL))
 
     def _send(self, call: Call) -> _Blocker | None:
-        """Send a call on the connection of the last wait, and hand that over."""
-        if isinstance(held := self._held, _Blocker):
+        """Send a call on the connection of the last wait, and hand that over; not if replicas must acknowledge."""
+        if isinstance(held := self._held, _Blocker) and not held.pool.options.replicas:
             with tolerate(RedisError):
                 held.send(call)
                 self._held = None

@@ -61,7 +61,7 @@ class Deployment:
             self._settings, self.url = settings, settings.redis
             return self.options, self.target(sentinels)
 
-        return ConnectionReloader(self._settings, adopt) if self._reloads else None
+        return ConnectionReloader(self.given[0], adopt) if self._reloads else None
 
     def _for_sentinels(self) -> Options:
         """Return the options of connections to Sentinels, which have users of their own, and no databases."""

@@ -180,8 +180,8 @@ class AsyncKonductor:
             raise InvalidInput("nothing to acquire: name at least one object, like semaphore/load-concurrency")
         if len({keys.id for keys in permits}) < len(permits):
             raise InvalidInput(f"an object is named twice in {', '.join(sorted(amounts))}: name each once")
-        objects, counts, replicas = tuple(permits), tuple(permits.values()), self.driver.replicas
-        request = self._caller.request(objects, counts, ttl, priority, holder, replicas=replicas, force=force)
+        objects, counts = tuple(permits), tuple(permits.values())
+        request = self._caller.request(objects, counts, ttl, priority, holder, force=force)
         scoped = renew and is_for_block()
         return await self.driver.run_into(
             flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist),

@@ -96,7 +96,6 @@ class AsyncBarrier(AsyncHandle):
             flows.barriers.arrive,
             arrival=self._caller.participant(arrival, name),
             exist_ms=_exist_ms(exist_timeout, patience),
-            replicas=self._driver.replicas,
             pod=self._caller.owner.uid if gang else "",
         )
         arrived = await self._run(flow, on_progress)
@@ -149,14 +148,13 @@ class AsyncBarrier(AsyncHandle):
             timeout_ms=timeout_ms(timeout),
             exist_ms=_exist_ms(exist_timeout, patience),
             leaves=self._caller.is_anonymous(holder),
-            replicas=self._driver.replicas,
             who=self._caller.waiter(self._keys.namespace, holder),
         )
         return await self._run(flow, on_progress)
 
     async def fail(self, reason: str) -> Transition:
         """End all waits with `BarrierFailed` and this reason. Raises `NotFound`, and `Denied` if it is open."""
-        return await self._run(partial(flows.failing.fail, reason=reason, replicas=self._driver.replicas))
+        return await self._run(partial(flows.failing.fail, reason=reason))
 
     async def reopen(self, timeout: Duration | None = None) -> Transition:
         """Let a failed barrier wait again, with its arrivals. Raises `NotFound`.
@@ -164,7 +162,7 @@ class AsyncBarrier(AsyncHandle):
         `timeout` counts from now, and is by default that of the spec. It also extends a barrier that still waits.
         """
         limit, by = timeout_ms(timeout), self._caller.signature()
-        return await self._run(lambda keys: flows.failing.reopen(keys, limit, by, self._driver.replicas))
+        return await self._run(lambda keys: flows.failing.reopen(keys, limit, by))
 
     async def status(self) -> BarrierStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
@@ -216,7 +214,7 @@ class AsyncWaitGroup(AsyncHandle):
         member, count = _members(member, count)
         who = self._caller.participant(member, name)
         exist_ms = _exist_ms(exist_timeout, patience)
-        flow = partial(flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms, replicas=self._driver.replicas)
+        flow = partial(flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms)
         return await self._run(flow, on_progress)
 
     async def done(
@@ -242,7 +240,6 @@ class AsyncWaitGroup(AsyncHandle):
             member=who,
             count=count,
             exist_ms=exist_ms,
-            replicas=self._driver.replicas,
         )
         done = await self._run(flow, on_progress)
         if not done.counted and not member:
@@ -272,12 +269,12 @@ class AsyncWaitGroup(AsyncHandle):
 
     async def fail(self, reason: str) -> Transition:
         """End all waits with `WaitGroupFailed` and this reason. Raises `NotFound`, and `Denied` if it is done."""
-        return await self._run(partial(flows.failing.fail, reason=reason, replicas=self._driver.replicas))
+        return await self._run(partial(flows.failing.fail, reason=reason))
 
     async def reopen(self) -> Transition:
         """Let a failed wait group wait again, with its members. Raises `NotFound`."""
         by = self._caller.signature()
-        return await self._run(lambda keys: flows.failing.reopen(keys, None, by, self._driver.replicas))
+        return await self._run(lambda keys: flows.failing.reopen(keys, None, by))
 
     async def status(self) -> WaitGroupStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
@@ -329,7 +326,7 @@ class AsyncGate(AsyncHandle):
         return await self._override("")
 
     async def _override(self, phase: Literal["Open", "Closed", ""]) -> Overridden:
-        return await self._run(partial(flows.gates.override, to=phase, replicas=self._driver.replicas))
+        return await self._run(partial(flows.gates.override, to=phase))
 
     async def wait(
         self,

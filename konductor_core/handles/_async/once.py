@@ -41,9 +41,9 @@ class AsyncRun(AsyncLease):
         """
         check_text(result, "result")
         self._give_up()
-        hold, replicas = self._hold, self._driver.replicas
+        hold = self._hold
         done = await self._driver.run(
-            flows.onces.complete(hold.keys, hold.holder, hold.token, result, replicas=replicas, seconds=self.limit)
+            flows.onces.complete(hold.keys, hold.holder, hold.token, result, seconds=self.limit)
         )
         self._released = True
         return done
@@ -119,8 +119,7 @@ class AsyncOnce(AsyncLockHandle):
     async def complete(self, holder: str | None = None, token: int | None = None, *, result: str = "") -> Completed:
         """Mark it as done by its holder. Raises `AlreadyDone`, `LeaseLost`, `NotHolder`, `NotFound`."""
         text, holder = check_text(result, "result"), self.holder_name(holder)
-        replicas = self._driver.replicas
-        return await self._run(lambda keys: flows.onces.complete(keys, holder, token, text, replicas=replicas))
+        return await self._run(lambda keys: flows.onces.complete(keys, holder, token, text))
 
     async def fail(self, holder: str | None = None, token: int | None = None, *, reason: str = "") -> None:
         """Fail the run of a holder, and let another holder run it. Raises what `complete` raises."""

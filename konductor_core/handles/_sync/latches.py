@@ -97,7 +97,6 @@ class Barrier(Handle):
             flows.barriers.arrive,
             arrival=self._caller.participant(arrival, name),
             exist_ms=_exist_ms(exist_timeout, patience),
-            replicas=self._driver.replicas,
             pod=self._caller.owner.uid if gang else "",
         )
         arrived = self._run(flow, on_progress)
@@ -150,14 +149,13 @@ class Barrier(Handle):
             timeout_ms=timeout_ms(timeout),
             exist_ms=_exist_ms(exist_timeout, patience),
             leaves=self._caller.is_anonymous(holder),
-            replicas=self._driver.replicas,
             who=self._caller.waiter(self._keys.namespace, holder),
         )
         return self._run(flow, on_progress)
 
     def fail(self, reason: str) -> Transition:
         """End all waits with `BarrierFailed` and this reason. Raises `NotFound`, and `Denied` if it is open."""
-        return self._run(partial(flows.failing.fail, reason=reason, replicas=self._driver.replicas))
+        return self._run(partial(flows.failing.fail, reason=reason))
 
     def reopen(self, timeout: Duration | None = None) -> Transition:
         """Let a failed barrier wait again, with its arrivals. Raises `NotFound`.
@@ -165,7 +163,7 @@ class Barrier(Handle):
         `timeout` counts from now, and is by default that of the spec. It also extends a barrier that still waits.
         """
         limit, by = timeout_ms(timeout), self._caller.signature()
-        return self._run(lambda keys: flows.failing.reopen(keys, limit, by, self._driver.replicas))
+        return self._run(lambda keys: flows.failing.reopen(keys, limit, by))
 
     def status(self) -> BarrierStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
@@ -217,7 +215,7 @@ class WaitGroup(Handle):
         member, count = _members(member, count)
         who = self._caller.participant(member, name)
         exist_ms = _exist_ms(exist_timeout, patience)
-        flow = partial(flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms, replicas=self._driver.replicas)
+        flow = partial(flows.waitgroups.add, member=who, count=count, exist_ms=exist_ms)
         return self._run(flow, on_progress)
 
     def done(
@@ -243,7 +241,6 @@ class WaitGroup(Handle):
             member=who,
             count=count,
             exist_ms=exist_ms,
-            replicas=self._driver.replicas,
         )
         done = self._run(flow, on_progress)
         if not done.counted and not member:
@@ -273,12 +270,12 @@ class WaitGroup(Handle):
 
     def fail(self, reason: str) -> Transition:
         """End all waits with `WaitGroupFailed` and this reason. Raises `NotFound`, and `Denied` if it is done."""
-        return self._run(partial(flows.failing.fail, reason=reason, replicas=self._driver.replicas))
+        return self._run(partial(flows.failing.fail, reason=reason))
 
     def reopen(self) -> Transition:
         """Let a failed wait group wait again, with its members. Raises `NotFound`."""
         by = self._caller.signature()
-        return self._run(lambda keys: flows.failing.reopen(keys, None, by, self._driver.replicas))
+        return self._run(lambda keys: flows.failing.reopen(keys, None, by))
 
     def status(self) -> WaitGroupStatus:
         """Return a consistent snapshot. Raises `NotFound`."""
@@ -330,7 +327,7 @@ class Gate(Handle):
         return self._override("")
 
     def _override(self, phase: Literal["Open", "Closed", ""]) -> Overridden:
-        return self._run(partial(flows.gates.override, to=phase, replicas=self._driver.replicas))
+        return self._run(partial(flows.gates.override, to=phase))
 
     def wait(
         self,

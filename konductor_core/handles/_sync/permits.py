@@ -120,10 +120,8 @@ class PermitHandle(Handle):
         """Return the flow of a request, and the function that makes a lease of its grant."""
         check_callback(on_lost, "on_lost")
         driver, scoped = self._driver, renew and is_for_block()
-        request = self._caller.request(
-            (self._found or self._keys,), (permits,), ttl, priority, holder, replicas=driver.replicas, force=force
-        )
-        request.claims = self._claims and driver.claims and not (early or request.replicas)
+        request = self._caller.request((self._found or self._keys,), (permits,), ttl, priority, holder, force=force)
+        request.claims = self._claims and driver.claims and not early
         request.claims &= confirms_itself(renewing=bool(renew))
         return (
             flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist),

@@ -275,10 +275,7 @@ class Arrivals:
         subject = (pod.key._replace(kind="Job"), pod.job_uid) if pod.is_template else (pod.key, pod.uid)
         try:
             # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
-            replicas = self._store.driver.replicas
-            arrived = await self._store.run(
-                upkeep.arrive_once(keys, participant, request, renames=renames, replicas=replicas)
-            )
+            arrived = await self._store.run(upkeep.arrive_once(keys, participant, request, renames=renames))
         except (BelowZero, InvalidInput) as error:  # the last one for a wrong or a missing key
             text = f"{error}: {error.hint}" if error.hint else str(error)
             await self._notices.tell(*subject, "NotCounted", text)
