@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 __all__ = [
     "FILES",
     "FILES_MOUNT",
+    "FILES_NAME",
     "PREFIX",
     "PROGRAM",
     "REGISTRY",
@@ -226,7 +227,7 @@ def resources_for(spec: Json, defaults: Iterable[Amount], wanted: Iterable[Amoun
     """Return the resources of each added container: `defaults`, overridden by those that the pod `wanted`.
 
     In a Guaranteed pod each request equals its limit, so that the pod keeps its quality of service class. Defaults are
-    left out for resources that the pod sets as a whole: containers must not request more than the pod.
+    left out for resources that the pod sets as a whole: see `pod_resources`.
     """
     of_pod = mapping(spec, "resources", "spec.")
     shared = {name for key in ("requests", "limits") for name in mapping(of_pod, key, "spec.resources.")}

@@ -56,14 +56,15 @@ from konductor_webhook.injection.environment import (
 )
 from konductor_webhook.injection.limits import enough_memory, fitted
 from konductor_webhook.injection.meshes import PROXIES, mesh_warnings
+from konductor_webhook.injection.mounts import RUN_MOUNT, moved_mounts, with_mount
 from konductor_webhook.injection.placement import (
     are_adjacent,
     is_earlier_injection,
     is_ours,
     place,
-    with_mount,
     with_volume,
 )
+from konductor_webhook.injection.pod_resources import within_pod
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -150,15 +151,17 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     found = [*doubted, *warnings_about(wanted, spec)]
     if wanted.adds_containers:
         found += [*raised, *mesh_warnings(metadata, spec, defaults), *dns_warnings(spec, defaults.redis_service)]
-    warned = tuple(f"konductor: {each}" for each in found)
     injected = _with_volumes(_with_containers(connected, builder))
+    warned = tuple(f"konductor: {each}" for each in (*found, *moved_mounts(injected)))
     return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(wanted)}, injected), wanted, warned)
 
 
 def _resources(spec: Json, wanted: Coordination, defaults: Defaults) -> tuple[tuple[Amount, ...], list[str]]:
     """Return the resources of added containers, and warnings about them."""
     asked = resources_for(spec, defaults.resources, wanted.resources)
-    return enough_memory(fitted(asked, defaults.limits, own=wanted.resources), defaults.limits)
+    amounts, warnings = enough_memory(fitted(asked, defaults.limits, own=wanted.resources), defaults.limits)
+    amounts, conflicts = within_pod(spec, amounts, defaults, has_sidecar=wanted.keeper)
+    return amounts, [*warnings, *conflicts]
 
 
 def _is_done(annotations: Mapping[str, str]) -> bool:
@@ -222,7 +225,7 @@ def _with_variables(
         if not uses_redis(container, wanted, added, path, is_strict=defaults.connect == "detected"):
             return known
         found = with_missing(known, [CONNECTION], path)
-        return known if found is known else with_mount(found, FILES_MOUNT)
+        return known if found is known else with_mount(found, FILES_MOUNT, spec)
 
     changed = {}
     for key in ("initContainers", "containers"):
@@ -254,7 +257,7 @@ def _with_containers(spec: Json, builder: Builder) -> Json:
     if containers or "initContainers" in spec:
         changed["initContainers"] = containers
     if wanted.keeper:
-        changed["containers"] = [with_mount(each) for each in named(spec, "containers", "spec.")]
+        changed["containers"] = [with_mount(each, RUN_MOUNT, spec) for each in named(spec, "containers", "spec.")]
     if wanted.is_unscheduled:
         gates = items(spec, "schedulingGates", "spec.")
         if not any(gate.get("name") == SCHEDULING_GATE for gate in gates):

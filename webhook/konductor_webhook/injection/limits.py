@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["Limits", "enough_memory", "fitted", "limits_of", "problems"]
+__all__ = ["Limits", "enough_memory", "fit", "fitted", "limits_of", "problems", "size_of"]
 
 _PARTS: Final = ("requests", "limits")
 
@@ -48,6 +48,7 @@ class Limits:
     ratio: Mapping[str, str] = field(default_factory=dict)
     filled: frozenset[str] = frozenset()
     totals: tuple[Total, ...] = ()
+    default_requests: Mapping[str, str] = field(default_factory=dict)
 
 
 def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
@@ -70,19 +71,20 @@ def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
                 totals.append(Total(source, part or "requests", name, str(value), is_quota=True))
     filled = {name for each in containers for name in (*mapping(each, "default"), *mapping(each, "defaultRequest"))}
     minimum, maximum, ratio = (_strictest(containers, key) for key in ("min", "max", "maxLimitRequestRatio"))
-    return Limits(minimum, maximum, ratio, frozenset(filled), tuple(totals))
+    requests = {name: str(value) for each in containers for name, value in mapping(each, "defaultRequest").items()}
+    return Limits(minimum, maximum, ratio, frozenset(filled), tuple(totals), requests)
 
 
 def _strictest(containers: Iterable[Json], key: str) -> dict[str, str]:
     """Return the largest minimum, or the smallest of any other bound, for each resource."""
     found: dict[str, str] = {}
     for name, value in (pair for each in containers for pair in mapping(each, key).items()):
-        if name not in found or (_size(value) > _size(found[name])) == (key == "min"):
+        if name not in found or (size_of(value) > size_of(found[name])) == (key == "min"):
             found[name] = str(value)
     return found
 
 
-def _size(quantity: object) -> int:
+def size_of(quantity: object) -> int:
     """Return a quantity in thousandths; 0 if Konductor cannot parse it."""
     with suppress(InvalidInput):
         return milli(str(quantity), "limit")
@@ -92,7 +94,7 @@ def _size(quantity: object) -> int:
 def fitted(amounts: Iterable[Amount], limits: Limits, own: Iterable[Amount]) -> tuple[Amount, ...]:
     """Return the resources of added containers within the bounds of the namespace. `own`, which the pod names, stay."""
     fixed = {each.resource for each in own}
-    return tuple(each if each.resource in fixed else _fit(each, limits) for each in amounts)
+    return tuple(each if each.resource in fixed else fit(each, limits) for each in amounts)
 
 
 def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amount, ...], list[str]]:
@@ -102,11 +104,11 @@ def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amou
     """
     found, warnings = [], []
     for each in amounts:
-        if each.resource != "memory" or _size(each.limit) >= _size(LEAST_MEMORY):
+        if each.resource != "memory" or size_of(each.limit) >= size_of(LEAST_MEMORY):
             found.append(each)
             continue
-        request = LEAST_MEMORY if _size(each.request) == _size(each.limit) else each.request
-        found.append(raised := _fit(Amount("memory", request, LEAST_MEMORY), limits))
+        request = LEAST_MEMORY if size_of(each.request) == size_of(each.limit) else each.request
+        found.append(raised := fit(Amount("memory", request, LEAST_MEMORY), limits))
         warnings.append(
             f"the memory limit of added containers is raised from {each.limit} to {raised.limit}, which they need: "
             f"set that in {Annotation.RESOURCES}"
@@ -116,21 +118,22 @@ def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amou
     return tuple(found), warnings
 
 
-def _fit(amount: Amount, limits: Limits) -> Amount:
+def fit(amount: Amount, limits: Limits) -> Amount:
+    """Return an amount within the bounds that a namespace has for each container."""
     name = amount.resource
     request, limit = (_clamped(each, limits, name) for each in (amount.request, amount.limit))
-    ratio = _size(limits.ratio.get(name))
-    if ratio and _size(limit) * 1_000 > _size(request) * ratio:
-        least = -(-_size(limit) * 1_000 // ratio)  # the limit stays, since a slow start would delay the pod
+    ratio = size_of(limits.ratio.get(name))
+    if ratio and size_of(limit) * 1_000 > size_of(request) * ratio:
+        least = -(-size_of(limit) * 1_000 // ratio)  # the limit stays, since a slow start would delay the pod
         request = f"{least}m" if name == "cpu" else str(-(-least // 1_000))
     return replace(amount, request=request, limit=limit)
 
 
 def _clamped(quantity: str, limits: Limits, name: str) -> str:
     least, most = limits.minimum.get(name), limits.maximum.get(name)
-    if least is not None and _size(quantity) < _size(least):
+    if least is not None and size_of(quantity) < size_of(least):
         return least
-    if most is not None and _size(quantity) > _size(most) > 0:
+    if most is not None and size_of(quantity) > size_of(most) > 0:
         return most
     return quantity
 
@@ -142,7 +145,7 @@ def problems(before: Json, after: Json, limits: Limits) -> Iterator[str]:
     if not added or mapping(after, "resources", "spec."):
         return
     for total in limits.totals:
-        name, most = total.resource, _size(total.most)
+        name, most = total.resource, size_of(total.most)
         if total.is_quota and name not in limits.filled and any(_of(each, total) == 0 for each in added):
             yield (
                 f"{total.source} wants {total.part}.{name} of each container, which Konductor's lack: "
@@ -164,7 +167,7 @@ def _of(container: Json, total: Total) -> int:
     resources = mapping(container, "resources", "spec.containers.")
     limit = mapping(resources, "limits", "resources.").get(total.resource)
     asked = mapping(resources, "requests", "resources.").get(total.resource) if total.part == "requests" else None
-    return _size(limit if asked is None else asked)
+    return size_of(limit if asked is None else asked)
 
 
 def _sum(spec: Json, total: Total) -> int:

@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.pods.annotations import RUN_DIRECTORY
 from konductor_core.values.shapes import items, named, words
 from konductor_webhook.injection.containers import PREFIX, PROGRAM, VOLUME_NAME
 from konductor_webhook.injection.meshes import mesh_positions
@@ -20,9 +19,7 @@ if TYPE_CHECKING:
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["are_adjacent", "is_earlier_injection", "is_ours", "place", "with_mount", "with_volume"]
-
-RUN_MOUNT: Final = {"name": VOLUME_NAME, "mountPath": RUN_DIRECTORY, "readOnly": True}
+__all__ = ["are_adjacent", "is_earlier_injection", "is_ours", "place", "with_volume"]
 
 _ESSENTIAL: Final = ("command", "args", "restartPolicy", "startupProbe", "lifecycle")
 """Fields that an added container needs to work: changes by other webhooks are undone."""
@@ -136,11 +133,3 @@ def with_volume(volumes: list[Json], ours: Json) -> list[Json]:
     if not any(volume["name"] == ours["name"] for volume in volumes):
         return [*volumes, ours]
     return [_settled(volume, ours) if volume["name"] == ours["name"] else volume for volume in volumes]
-
-
-def with_mount(container: Json, ours: Json = RUN_MOUNT) -> Json:
-    """Return one of the pod's own containers with a mount, by default of the shared volume, unless its path is used."""
-    mounts = items(container, "volumeMounts", "spec.containers.")
-    if any(str(mount.get("mountPath")).rstrip("/") == ours["mountPath"] for mount in mounts):
-        return container
-    return {**container, "volumeMounts": [*mounts, ours]}

@@ -1,0 +1,71 @@
+"""The mounts of Konductor's volumes in a pod's own containers.
+
+A runtime cannot create a mount point inside a read-only volume. A container with such a volume above the usual path
+gets the mount at the root of its file system, and a variable with that path.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.pods.annotations import CONNECTION_DIRECTORY, RUN_DIRECTORY
+from konductor_core.values.shapes import items, named
+from konductor_webhook.injection.containers import FILES_NAME, VOLUME_NAME
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from konductor_core.values.shapes import Json
+
+__all__ = ["RUN_MOUNT", "moved_mounts", "with_mount"]
+
+RUN_MOUNT: Final = {"name": VOLUME_NAME, "mountPath": RUN_DIRECTORY, "readOnly": True}
+
+_ELSEWHERE: Final = {
+    RUN_DIRECTORY: ("KONDUCTOR_RUN_DIRECTORY", "/konductor-run"),
+    CONNECTION_DIRECTORY: ("KONDUCTOR_CONNECTION_DIR", "/konductor-connection"),
+}
+"""The variable that names each directory, and its other path."""
+_ABOVE: Final = frozenset({"/var", "/var/run", "/run"})
+"""The directories that contain the usual paths. In most images, /var/run is a link to /run."""
+_READ_ONLY: Final = frozenset({"configMap", "downwardAPI", "image", "projected", "secret"})
+"""The types of volumes that are always mounted read-only."""
+
+
+def with_mount(container: Json, ours: Json, spec: Json) -> Json:
+    """Return a container of a pod with one of Konductor's mounts, unless it has that mount or uses its path."""
+    mounts = items(container, "volumeMounts", "spec.containers.")
+    variable, other = _ELSEWHERE[ours["mountPath"]]
+    if any(_path(mount) in {ours["mountPath"], other} for mount in mounts):
+        return container
+    if not any(_blocks(mount, ours, spec) for mount in mounts):
+        return {**container, "volumeMounts": [*mounts, ours]}
+    usual, moved = ({"name": variable, "value": path} for path in (ours["mountPath"], other))
+    env = [moved if entry == usual else entry for entry in named(container, "env", "spec.containers.")]
+    env += [] if any(entry["name"] == variable for entry in env) else [moved]
+    return {**container, "env": env, "volumeMounts": [*mounts, {**ours, "mountPath": other}]}
+
+
+def moved_mounts(spec: Json) -> Iterator[str]:
+    """Yield a warning for each container of an injected pod whose grants are not at the documented path."""
+    variable, other = _ELSEWHERE[RUN_DIRECTORY]
+    for container in named(spec, "containers", "spec."):
+        if any(_path(mount) == other for mount in items(container, "volumeMounts", "spec.containers.")):
+            yield (
+                f"container {container['name']} has a read-only mount above {RUN_DIRECTORY}, so its grants are in "
+                f"{other}: read that path from {variable}"
+            )
+
+
+def _path(mount: Json) -> str:
+    return posixpath.normpath("/" + str(mount.get("mountPath")).lstrip("/"))
+
+
+def _blocks(mount: Json, ours: Json, spec: Json) -> bool:
+    """Tell if a mount leaves no room for ours. The connection also avoids a writable one, which may be the node's."""
+    if _path(mount) not in _ABOVE:
+        return False
+    volume = next((each for each in named(spec, "volumes", "spec.") if each["name"] == mount.get("name")), {})
+    is_read_only = any(isinstance(source, dict) and source.get("readOnly") for source in (mount, *volume.values()))
+    return is_read_only or not _READ_ONLY.isdisjoint(volume) or ours["name"] == FILES_NAME
