@@ -73,6 +73,7 @@ RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
     "Event": ("", "events"),
     "LimitRange": ("", "limitranges"),
     "Namespace": ("", "namespaces"),
+    "Node": ("", "nodes"),
     "Pod": ("", "pods"),
     "ResourceQuota": ("", "resourcequotas"),
     "Secret": ("", "secrets"),

@@ -18,6 +18,8 @@
 -- Semaphore, Lease, Mutex, RWMutex and Once grant permits.
 --@include lib/guests
 --@include lib/shares
+--@include lib/grace
+--@include pulse_note
 --@include lib/permits
 --@include lib/leases
 --@include lib/requests

@@ -5,6 +5,7 @@
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
 
 --@import finish: finish
+--@import grace: keep_spare
 --@import journal: announce
 --@import keys: USES
 --@import leases: moment_after, set_expiry
@@ -18,7 +19,8 @@ local function renew(object, holder, token, asked)
   if not held then
     return {object.epoch and LOST or ABSENT, -1, '', 0, 0}
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'ttl', 'permits', 'claim', 'request')
+  local t = call('HMGET', lease_key(object, holder), 'token', 'ttl', 'permits', 'claim', 'request', 'uid',
+    'guestuid')
   if not t[1] or score_of(held) <= NOW or ((t[4] or token ~= '') and token ~= t[1]) then
     return {LOST, -1, t[1] or '', 0, 0}
   end
@@ -32,6 +34,9 @@ local function renew(object, holder, token, asked)
     confirm(object, holder, t[5])
   else
     call('HINCRBY', object.meta, 'renewals', 1)
+  end
+  if t[6] or t[7] then
+    keep_spare(object, holder, moment)
   end
   return {RENEWED, -1, t[1], until_moment(moment), tonumber(t[3])}, t[4] and moment >= object.expiry_before
 end

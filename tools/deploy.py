@@ -24,6 +24,7 @@ from typing import Final
 import yaml
 
 from konductor_core.models.crd_schema import crds
+from konductor_core.storage import acl
 from konductor_webhook.server.configuration import configurations
 from tools.binaries import find
 from tools.dashboard import dashboard
@@ -58,6 +59,7 @@ def manifests() -> dict[str, str]:
     files["Chart.yaml"] = _KINDS.sub(lambda _: _kinds(), stamped()["deploy/chart/Chart.yaml"])
     files["files/dashboard.json"] = dashboard()
     files["files/functions.lua"] = build()[1]
+    files["files/redis/controller.acl"] = " ".join(acl.controller(bundled=True)) + "\n"
     files["templates/webhook-configuration.yaml"] = _webhook_configurations()
     files["values.schema.json"] = values_schema((CHART / "values.yaml").read_text(encoding="utf-8"))
     base = _base({**files, "files/functions.lua": ""})

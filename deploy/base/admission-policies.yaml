@@ -29,6 +29,42 @@ spec:
         (object.metadata.name in ['konductor-redis', 'konductor-redis-replication', 'konductor-redis-tls']
         && request.namespace == 'konductor-system')
       message: The controller may write its own Secrets only.
+    - expression: >-
+        request.operation != 'CREATE' || request.namespace == 'konductor-system' ||
+        !(request.namespace in ['kube-system', 'kube-public', 'kube-node-lease']) ||
+        namespaceObject.metadata.?labels['konductor.io/enabled'].orValue('').lowerAscii() == 'true'
+      reason: Forbidden
+      message: The controller may connect a namespace of Kubernetes itself only if it has the label konductor.io/enabled=true.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: konductor-controller-network
+  labels:
+    app.kubernetes.io/name: konductor
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/part-of: konductor
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: controller
+      expression: request.userInfo.username == 'system:serviceaccount:konductor-system:konductor-controller'
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [networking.k8s.io]
+        apiVersions: [v1]
+        operations: [CREATE, UPDATE]
+        resources: [networkpolicies]
+  validations:
+    - expression: >-
+        object.metadata.name == 'konductor-redis-clients' && object.spec.policyTypes == ['Ingress']
+        && object.spec.?podSelector.?matchLabels['app.kubernetes.io/component'].orValue('') == 'redis'
+        && object.spec.?ingress.orValue([]).all(rule, rule.?ports.orValue([]).size() > 0
+        && rule.?from.orValue([]).size() > 0 && rule.from.all(peer,
+        peer.?namespaceSelector.?matchExpressions.orValue([]).exists(names,
+        names.key == 'kubernetes.io/metadata.name' && names.operator == 'In')))
+      message: The controller may write no NetworkPolicy but the list of namespaces that may connect to Redis.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -50,6 +86,13 @@ spec:
         apiVersions: [v1]
         operations: [UPDATE, DELETE]
         resources: [pods, pods/status]
+  variables:
+    - name: stopsOnLoss
+      expression: oldObject.metadata.?annotations['konductor.io/on-lost'].orValue('').trim() in ['delete-pod', 'signal']
+    - name: hasNotStarted
+      expression: >-
+        oldObject.status.?phase.orValue('') == 'Pending' || oldObject.status.?containerStatuses.orValue([]).exists(status,
+        status.?lastState.?terminated.?reason.orValue('') == 'StartError')
   validations:
     - expression: >-
         request.?subResource.orValue('') != 'status' || (object.status.phase == 'Failed'
@@ -66,19 +109,23 @@ spec:
         && object.spec.?activeDeadlineSeconds == oldObject.spec.?activeDeadlineSeconds
         && object.spec.?terminationGracePeriodSeconds == oldObject.spec.?terminationGracePeriodSeconds
         && object.metadata.?labels == oldObject.metadata.?labels
-        && object.metadata.?annotations == oldObject.metadata.?annotations
         && object.metadata.?finalizers == oldObject.metadata.?finalizers
         && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences)
       message: The controller may change nothing but the scheduling gates of a pod.
+    - expression: >-
+        request.operation == 'DELETE' || object.metadata.?annotations == oldObject.metadata.?annotations ||
+        (variables.stopsOnLoss && oldObject.metadata.annotations.all(name, name in object.metadata.annotations)
+        && object.metadata.annotations.all(name, name == 'arrival.konductor.io/stopped'
+        || oldObject.metadata.annotations[?name] == optional.of(object.metadata.annotations[name])))
+      message: The controller may change no annotation but arrival.konductor.io/stopped, of a pod that it deletes for on-lost.
     - expression: >-
         request.operation == 'DELETE' ||
         oldObject.spec.?schedulingGates.orValue([]).all(gate, gate.name.startsWith('konductor.io/')
         || object.spec.?schedulingGates.orValue([]).exists(left, left.name == gate.name))
       message: The controller may remove no scheduling gates but its own.
     - expression: >-
-        request.operation != 'DELETE' ||
-        oldObject.metadata.?annotations['konductor.io/on-lost'].orValue('').trim() in ['delete-pod', 'signal'] ||
-        (oldObject.status.?phase.orValue('') == 'Pending' && oldObject.spec.?nodeName.orValue('') != ''
+        request.operation != 'DELETE' || variables.stopsOnLoss ||
+        (variables.hasNotStarted && oldObject.spec.?nodeName.orValue('') != ''
         && oldObject.metadata.?annotations.orValue({}).exists(name, name.startsWith('konductor.io/acquire-')))
       message: >-
         The controller may delete no pods but those with the annotation konductor.io/on-lost=delete-pod or signal, and
@@ -145,6 +192,30 @@ spec:
       message: The webhook may change nothing but the CA bundles of its configurations.
 ---
 apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: konductor-webhook-secrets
+  labels:
+    app.kubernetes.io/name: konductor
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/part-of: konductor
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: webhook
+      expression: request.userInfo.username == 'system:serviceaccount:konductor-system:konductor-webhook'
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        operations: [CREATE, UPDATE]
+        resources: [secrets]
+  validations:
+    - expression: object.metadata.name == 'konductor-webhook' && object.type in ['Opaque', 'kubernetes.io/tls']
+      message: The webhook may write no Secret but that of its certificate.
+---
+apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: konductor-controller-secrets
@@ -155,6 +226,19 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
 spec:
   policyName: konductor-controller-secrets
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: konductor-controller-network
+  labels:
+    app.kubernetes.io/name: konductor
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/part-of: konductor
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  policyName: konductor-controller-network
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -194,4 +278,17 @@ metadata:
     app.kubernetes.io/version: "0.1.0"
 spec:
   policyName: konductor-webhook
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: konductor-webhook-secrets
+  labels:
+    app.kubernetes.io/name: konductor
+    app.kubernetes.io/component: webhook
+    app.kubernetes.io/part-of: konductor
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  policyName: konductor-webhook-secrets
   validationActions: [Deny]

@@ -41,9 +41,9 @@ rules:
     resources: [deployments]
     verbs: [get, list, watch]
   - apiGroups: [""]
-    resources: [namespaces]
+    resources: [namespaces, nodes]
     verbs: [list, watch]
-  # It watches the Events that say that a ResourceQuota has refused the pods of a Job.
+  # It watches the Events that say that a ResourceQuota has refused the pods of a Job, and looks for image pulls.
   - apiGroups: [""]
     resources: [events]
     verbs: [create, list, watch]

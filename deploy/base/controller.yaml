@@ -125,6 +125,8 @@ spec:
                   fieldPath: metadata.uid
             - name: KONDUCTOR_REDIS_URL
               value: rediss://konductor-redis.konductor-system.svc:6380/0
+            - name: KONDUCTOR_REDIS_USERNAME
+              value: controller
             - name: KONDUCTOR_REDIS_PASSWORD
               valueFrom:
                 secretKeyRef:

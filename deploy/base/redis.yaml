@@ -50,6 +50,8 @@ data:
       PONG | LOADING*) ;;
       *) exit 1 ;;
     esac
+  controller.acl: |
+    resetkeys resetchannels clearselectors -@all +blpop +client|setname +cluster|slots +fcall +get +hdel +hget +hgetall +hincrby +hlen +hmget +hset +incr +persist +pexpire +pexpireat +ping +pttl +publish +rpush +sadd +select +set +smembers +srem +subscribe +time +type +unlink +unsubscribe +wait +xadd +xrange +xrevrange +zadd +zcard +zcount +zrange +zrangebyscore +zrank +zrem +zremrangebyrank +zscore +acl|deluser +acl|getuser +acl|list +acl|save +acl|setuser +acl|users +client|kill +client|list +eval +info +memory|usage +scan +exists +function|delete +function|list +function|load +script|flush +psubscribe +punsubscribe +role +scard +config|get +config|set ~konductor:* &konductor:* &konductor:{*}:nudge
   functions.sh: |
     # Runs as Redis starts. A full Redis refuses new functions, and keeps those that are in its file.
     . /etc/redis/settings.sh
@@ -71,6 +73,9 @@ data:
         local lease = redis.pcall('HMGET', object .. ':lease:' .. holder, 'token', 'claim')
         if lease[1] and not lease[2] then
           redis.pcall('ZADD', leases, limit, holder)
+          if redis.pcall('HEXISTS', object .. ':spare:' .. holder, 'ends') == 1 then
+            redis.pcall('HSET', object .. ':spare:' .. holder, 'ends', limit)
+          end
         end
       end
     end
@@ -129,12 +134,13 @@ data:
     hash() { printf %s "$1" | sha256sum | cut -d ' ' -f 1; }
     {
       echo "user default on #$(hash "$REDISCLI_AUTH") ~* &* +@all"
+      echo "user controller on #$(hash "$REDISCLI_AUTH") $(cat /etc/redis/controller.acl)"
       if [ -n "${REPLICATION_PASSWORD:-}" ]; then
         echo "user replication on #$(hash "$REPLICATION_PASSWORD") resetchannels &__sentinel__:hello -@all" \
           "+client +config|rewrite +exec +failover +info +multi +ping +psync +publish +replconf +replicaof +role" \
           "+script|kill +slaveof +subscribe"
       fi
-      if [ -f /data/users.acl ]; then sed -e '/^user default /d' -e '/^user replication /d' /data/users.acl; fi
+      if [ -f /data/users.acl ]; then sed -E '/^user (default|controller|replication) /d' /data/users.acl; fi
     } > /data/users.acl.new
     mv /data/users.acl.new /data/users.acl
 ---
@@ -196,7 +202,7 @@ spec:
         app.kubernetes.io/component: redis
         app.kubernetes.io/part-of: konductor
       annotations:
-        checksum/config: f7058ff1baec6f57a9b647960176ffe7788e9cd0c1553cda301a9affd2154cd0
+        checksum/config: 881bb01895110e531ac8353628dc521ae9968cdfcd4eb0eee4fe017f9d3c0333
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
     spec:

@@ -70,7 +70,7 @@ subjects:
     name: konductor-webhook
     namespace: konductor-system
 ---
-# It writes tombstones. It makes and renews its certificate, which all replicas share, and lets the API server trust it.
+# It writes and counts tombstones. It makes and renews its certificate, which all replicas share.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -84,7 +84,7 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [create]
+    verbs: [create, list]
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create]

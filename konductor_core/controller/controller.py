@@ -1,6 +1,6 @@
 """One replica of the controller: its parts, and when they run.
 
-Every replica watches the cluster and serves HTTP. Only the active one reconciles objects and writes anything.
+Every replica watches the cluster, serves HTTP and sends the pulse. Only the active one reconciles objects.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ from konductor_core.controller.pods.lost_leases import LostLeases
 from konductor_core.controller.pods.obstacles.reports import Obstacles
 from konductor_core.controller.pods.pod_failures import PodFailures
 from konductor_core.controller.pods.pod_watch import PodWatch
+from konductor_core.controller.pods.pulse import Pulse
 from konductor_core.controller.pods.reclaim import Reclaim
 from konductor_core.controller.pods.scheduling_gates import SchedulingGates
 from konductor_core.controller.tenants.disabled_users import DisabledUsers
@@ -47,6 +48,7 @@ from konductor_core.controller.tenants.network import RedisPolicy
 from konductor_core.controller.tenants.quotas import Quotas
 from konductor_core.controller.tenants.tenancy import ConnectionSecrets
 from konductor_core.controller.watches.access import connect
+from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Namespace, View
 from konductor_core.controller.watches.watching import Watch, WatchEnded
@@ -92,6 +94,8 @@ class Controller:
         self._resources = Watch(self.view, configuration, self._relisted)
         self._pods = PodWatch(self.view, self.api)
         self._namespaces = Reflector(self.api, Scope("Namespace"), self.view.namespaces, Namespace.of)
+        self._nodes = UnreadyNodes(self.api)
+        self.pulse = Pulse(self.view, self.store)
         self._reconciled: defaultdict[str, dict[ObjectRef, int]] = defaultdict(dict)
         self._compose()
 
@@ -136,11 +140,11 @@ class Controller:
         self.ledger = Ledger(view, api, store.system, lambda: bool(self.redis_check.outage))
         self.arrivals = Arrivals(self.ledger, api, store, notices, Blocked(view, store, notices, self.metrics))
         self.pod_failures = PodFailures(view, notices)
-        self.scheduling_gates = SchedulingGates(view, api, store, notices, self.metrics.gated)
+        self.scheduling_gates = SchedulingGates(view, api, store, notices, self.metrics.gated, nodes=self._nodes)
         self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
-        self.lost_leases = LostLeases(view, api, notices)
+        self.lost_leases = LostLeases(view, api, notices, self._nodes)
         self.events.listeners.append(self.lost_leases.hear)
-        self.obstacles = Obstacles(view, api, store, notices, self.stalls)
+        self.obstacles = Obstacles(view, api, store, notices, self.stalls, nodes=self._nodes)
         self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
         self.functions = FunctionLoader(self._redis, store, view)
         self._compose_tenants()
@@ -164,6 +168,7 @@ class Controller:
             tls=self.redis_tls,
             guests=guests,
             clear=usage.clear,
+            await_move=self.pulse.await_move,
             notices=notices,
             settings=settings.redis,
             tenancy=settings.tenancy,
@@ -185,6 +190,7 @@ class Controller:
             for watch in (self._pods, self._namespaces, self.ledger):
                 tasks.create_task(keep_running(watch.run, type(watch).__name__))
             await keep_running(self._list_everything, "listing the objects of the cluster")
+            tasks.create_task(keep_running(self.pulse.run, "the pulse"))
             tasks.create_task(self.leader.run())
 
     async def _watch_resources(self) -> None:
@@ -218,7 +224,7 @@ class Controller:
                 for part in (
                     *(self.queue, self.restore, self.connection_secrets, self.redis_tls, self.quotas, self.gates),
                     *(self.sweep, self.reclaim, self.arrivals, self.scheduling_gates, self.lost_leases),
-                    *(self.long_waits, self.pod_failures, self.obstacles),
+                    *(self.long_waits, self.pod_failures, self.obstacles, self._nodes),
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))
                 if self.redis_check.eviction:

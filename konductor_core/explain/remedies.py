@@ -129,7 +129,11 @@ class Remedies:
     def _freeing(self, held: Held, when: str) -> None:
         """Add the command that ends a lease. Its holder continues, and learns of the loss at its next renewal."""
         kind, name = held.ref.kind, held.ref.target
-        if held.actor in self._graph.obstacles:  # without its lease, its app might yet start
+        obstacle = self._graph.obstacles.get(held.actor)
+        if obstacle and obstacle.node:  # deleting the pod would not stop it
+            command = f"kubectl describe node {shlex.quote(obstacle.node)}"
+            self.found[command] = Remedy(f"bring the node of {held.actor} back, or switch it off", command)
+        elif obstacle:  # without its lease, its app might yet start
             namespace, pod = held.lease.namespace or held.ref.namespace, held.lease.pod or held.actor
             command = f"kubectl -n {namespace} delete pod {shlex.quote(pod)}"
             self.found[command] = Remedy(f"mend what keeps {held.actor} from starting, or end it", command)

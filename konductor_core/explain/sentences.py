@@ -186,6 +186,8 @@ def _until(graph: WaitGraph, held: Held) -> str:
 
 def hindered(obstacle: Obstacle) -> str:
     """Describe why a pod cannot start, or a Job cannot create its pods."""
+    if obstacle.node:
+        return f"{obstacle.who} is on node {obstacle.node}, which is not ready: it may be dead, or cut off and at work"
     return f"{obstacle.who} cannot {'create its pods' if obstacle.is_quota else 'start'}: {obstacle.text}"
 
 

@@ -14,7 +14,7 @@ from konductor_core.values.guests import listed
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-__all__ = ["await_access", "hosts", "note_guests", "note_hosts"]
+__all__ = ["await_access", "hosts", "is_shared", "note_guests", "note_hosts"]
 
 NOTE_TTL: Final = 2 * MINUTE
 PATIENCE: Final = 30 * SECOND
@@ -25,6 +25,11 @@ RETRY: Final = 0.5
 def note_guests(host: str, guests: Collection[str]) -> Flow[None]:
     """Let the functions grant nothing new to other guests than these, for the next two minutes."""
     yield Command(("SET", layout.guests(host), " ".join(sorted(guests)), "PX", NOTE_TTL))
+
+
+def is_shared(host: str) -> Flow[bool]:
+    """Tell if a controller has noted guests of a namespace in the last two minutes."""
+    return int((yield Command(("PTTL", layout.guests(host))))) > 0
 
 
 def note_hosts(guest: str, found: Collection[str]) -> Flow[None]:

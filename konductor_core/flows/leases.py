@@ -29,6 +29,7 @@ __all__ = [
     "lost_detail",
     "pod_of_loss",
     "prolong",
+    "reason_of_loss",
     "report_lost",
 ]
 
@@ -164,6 +165,11 @@ def lost_detail(reason: str, pod_uid: str) -> str:
 def pod_of_loss(detail: str) -> str:
     """Return the UID of the pod in the detail of a reported loss; empty if there is none."""
     return detail.rpartition(_POD_UID)[2] if _POD_UID in detail else ""
+
+
+def reason_of_loss(detail: str) -> str:
+    """Return the detail of a reported loss without the holder's pod."""
+    return detail.rpartition(_POD_UID)[0] or detail
 
 
 def report_lost(keys: ObjectKeys, holder: str, token: int, detail: str) -> Flow[None]:

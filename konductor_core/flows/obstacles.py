@@ -12,14 +12,16 @@ from konductor_core.values.durations import WAITER_TTL
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-__all__ = ["Obstacle", "parse", "publish"]
+__all__ = ["UNREADY", "Obstacle", "parse", "printable", "publish"]
 
 MOST: Final = 100
 LONGEST_TEXT: Final = 300
+UNREADY: Final = "its node is not ready: "
+"""The beginning of the text for a pod on such a node. The name of the node follows."""
 
 
 class Obstacle(NamedTuple):
-    """A pod that cannot start or, as `job/NAME`, a Job whose pods a ResourceQuota refuses.
+    """A pod that cannot start or whose node is not ready or, as `job/NAME`, a Job whose pods a ResourceQuota refuses.
 
     Such a Job `owes` arrivals to these objects. `others` are the pods that free some of the quota when they end.
     """
@@ -34,6 +36,11 @@ class Obstacle(NamedTuple):
         """True for a Job whose pods are refused."""
         return self.who.startswith("job/")
 
+    @property
+    def node(self) -> str:
+        """The node that is not ready, if that is the obstacle."""
+        return self.text.removeprefix(UNREADY) if self.text.startswith(UNREADY) else ""
+
 
 def publish(namespace: str, found: Sequence[Obstacle]) -> Flow[None]:
     """Replace the obstacles of a namespace. They vanish after a minute, unless they are published again."""
@@ -46,12 +53,13 @@ def parse(stored: str) -> tuple[Obstacle, ...]:
     """Return the obstacles in a stored text; none if the controller has not written it."""
     try:
         return tuple(
-            Obstacle(_plain(who), _plain(text), tuple(map(_plain, owes)), tuple(map(_plain, others)))
+            Obstacle(printable(who), printable(text), tuple(map(printable, owes)), tuple(map(printable, others)))
             for who, text, owes, others in json.loads(stored)[:MOST]
         )
     except (KeyError, RecursionError, TypeError, ValueError):
         return ()
 
 
-def _plain(text: object) -> str:
+def printable(text: object) -> str:
+    """Return text that any pod may have written as one short line."""
     return "".join(each if each.isprintable() else " " for each in str(text)[:LONGEST_TEXT])

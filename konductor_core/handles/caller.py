@@ -103,11 +103,10 @@ class Caller(NamedTuple):
             holder_in(namespace, self.home, shown or self.holder or self.base), self.owner.place
         )
 
-    def signature(self) -> str:
-        """Return who acts on the leases of others, for the history: `by` a holder or pod, or a user on a host."""
-        if not self.shared or self.holder:
-            return f"by {self.holder or self.base}"
-        return f"by {_user()} on {self.base}"
+    def signature(self, namespace: str) -> str:
+        """Return who acts on the objects of a namespace, for the history: `by` a holder or pod, or a user on a host."""
+        name = self.holder or self.base if not self.shared or self.holder else f"{_user()} on {self.base}"
+        return f"by {name}" + ("" if self.home in {"", namespace} else f" of namespace {self.home}")
 
     def request(
         self,

@@ -197,9 +197,11 @@ class Annotation(StrEnum):
         "start-timeout",
         "a duration",
         (
-            "The time for which a pod keeps its permits while a container fails to start, for example because its "
-            "image cannot be pulled; 1m by default. After that the pod is deleted as soon as others need the permits. "
-            "A pull that is only slow does not count."
+            "The time for which a pod keeps its permits without progress towards starting all its containers; 1m by "
+            "default. If one of them fails to start for that long, for example because its image cannot be pulled, the "
+            "pod is deleted as soon as others need the permits. With `wait-mode: schedule`, a pod that gets no volumes "
+            "or network in that time, or whose node is not ready, gives its permits back and queues when it starts. "
+            "A slow pull, a running init container and a running hook are progress."
         ),
         "10m",
     )
@@ -264,7 +266,9 @@ class Annotation(StrEnum):
         (
             "Reaction to the loss of a lease. `continue` only reports it. With `delete-pod` the controller deletes the "
             "pod. `signal` sends TERM to the pod's processes, and needs the same explicit `runAsUser` for all its "
-            "containers. Such a pod is also deleted if its containers would be restarted, or if its keeper is down."
+            "containers. Such a pod is also deleted if its containers would be restarted, or if its keeper is down. "
+            "On a node that is cut off, only `signal` stops the app: a deletion does not reach the kubelet, and the "
+            "app runs on beside the next holder."
         ),
         "signal",
     )

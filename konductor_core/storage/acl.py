@@ -14,6 +14,7 @@ from typing import Final
 from konductor_core.storage import keys
 
 __all__ = [
+    "BUNDLED_COMMANDS",
     "CLIENT_COMMANDS",
     "COMMANDS",
     "CONTROLLER_COMMANDS",
@@ -64,6 +65,9 @@ CONTROLLER_COMMANDS: Final = (
 )
 """Further commands of the controller."""
 
+BUNDLED_COMMANDS: Final = ("config|get", "config|set")
+"""Further commands of the controller in the chart's Redis: for its certificate, its plain port and its reserve."""
+
 COMMANDS: Final = ("-@all", *(f"+{name}" for name in sorted({*CLIENT_COMMANDS, *FUNCTION_COMMANDS})))
 """The commands of a tenant, as words of ACL SETUSER."""
 
@@ -80,9 +84,9 @@ def tenant(namespace: str, *, scripts: bool = False) -> tuple[str, ...]:
     return ("resetkeys", "resetchannels", "clearselectors", *COMMANDS, *more, *keys_and_channels(namespace))
 
 
-def controller() -> tuple[str, ...]:
+def controller(*, bundled: bool = False) -> tuple[str, ...]:
     """Return the words of ACL SETUSER for the controller: all namespaces, and the right to create users."""
-    commands = (*COMMANDS, *(f"+{name}" for name in CONTROLLER_COMMANDS))
+    commands = (*COMMANDS, *(f"+{name}" for name in (*CONTROLLER_COMMANDS, *(BUNDLED_COMMANDS if bundled else ()))))
     # A pattern may be subscribed to only where a user's rule is that very pattern.
     places = ("~konductor:*", "&konductor:*", f"&{keys.ALL_NUDGES}")
     return ("resetkeys", "resetchannels", "clearselectors", *commands, *places)

@@ -21,6 +21,8 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
                                                   TTL 60 s, kept by the controller
+    konductor:{ns}:pulse                  string  when a controller last reached Redis, the end of the grace period
+                                                  after a gap, and that after a change of Redis' address; TTL 24 h
     konductor:{ns}:guests                 string  the namespaces that this one is shared with, separated by spaces;
                                                   TTL 2 min, kept by the controller
     konductor:{ns}:hosts                  string  the same for the namespaces that this one has access to
@@ -55,6 +57,8 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
     o:weights                             hash    holder -> permits, for leases of more than one
     o:lease:<holder>                      hash    a readable copy: token permits since ttl request pod uid node
                                                   (claim); its native TTL is the same expiry
+    o:spare:<holder>                      hash    that of a pod at its last renewal, for the grace period; ends: the
+                                                  expiry, prolonged: it has had such a period; TTL a day longer
     o:queue                               zset    waiting holder -> priority and place in one number; in serving order
     o:ageing                              zset    waiting holder -> when it outranks every priority
     o:waiting                             hash    waiting holder, or one yet to confirm its grant -> its request
@@ -168,6 +172,11 @@ def awaited(namespace: str) -> str:
 def obstacles(namespace: str) -> str:
     """Return the key of the controller's note on pods that cannot start."""
     return _of(namespace, "obstacles")
+
+
+def pulse(namespace: str) -> str:
+    """Return the key that shows when a controller has last reached Redis."""
+    return _of(namespace, "pulse")
 
 
 def guests(namespace: str) -> str:

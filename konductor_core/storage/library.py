@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_db7cba8057"
+NAME: Final = "konductor_3276494723"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -42,6 +42,7 @@ OPERATIONS: Final = (
     "permit_release",
     "permit_renew",
     "permit_reset",
+    "pulse_note",
     "waitgroup_add",
     "waitgroup_define",
     "waitgroup_done",
@@ -51,8 +52,8 @@ OPERATIONS: Final = (
     "waitgroup_wait",
 )
 SOURCE: Final = """\
-#!lua name=konductor_db7cba8057
-local LIBRARY = 'konductor_db7cba8057'
+#!lua name=konductor_3276494723
+local LIBRARY = 'konductor_3276494723'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -240,6 +241,9 @@ end
 local function alive_key(uid)
   return PREFIX .. 'alive:' .. uid
 end
+local function pulse_key()
+  return PREFIX .. 'pulse'
+end
 local function guests_key()
   return PREFIX .. 'guests'
 end
@@ -263,6 +267,9 @@ end
 local function lease_key(object, holder)
   return object.meta .. ':lease:' .. holder
 end
+local function spare_key(object, holder)
+  return object.meta .. ':spare:' .. holder
+end
 local function id_of(meta)
   return (string.gsub(string.sub(meta, #PREFIX + 1), ':', '/', 1))
 end
@@ -274,8 +281,9 @@ local function meta_of(id)
 end
 lib.names = {alive_key=alive_key, awaited_key=awaited_key, dirty_key=dirty_key, guest_of=guest_of,
   guests_key=guests_key, id_of=id_of, index_key=index_key, is_parked=is_parked, lease_key=lease_key,
-  meta_of=meta_of, names_key=names_key, namespace_of=namespace_of, request_key=request_key,
-  sequence_key=sequence_key, split_id=split_id, waiters_key=waiters_key, wake_key=wake_key}
+  meta_of=meta_of, names_key=names_key, namespace_of=namespace_of, pulse_key=pulse_key,
+  request_key=request_key, sequence_key=sequence_key, spare_key=spare_key, split_id=split_id,
+  waiters_key=waiters_key, wake_key=wake_key}
 end
 do
 local awaited_key, dirty_key, is_parked, wake_key = lib.names.awaited_key, lib.names.dirty_key,
@@ -976,11 +984,79 @@ end
 lib.shares = {shares=shares}
 end
 do
+local lease_key, pulse_key, spare_key = lib.names.lease_key, lib.names.pulse_key, lib.names.spare_key
+local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
+local GRACE_PERIOD = 30000
+local LONGEST_OUTAGE = 86400000
+local FIELDS = {'token', 'permits', 'since', 'ttl', 'request', 'pod', 'uid', 'guestpod', 'guestuid', 'node'}
+local function read_pulse()
+  local pulse = try('GET', pulse_key())
+  local at, grace, moving = string.match(type(pulse) == 'string' and pulse or '', '^(%d+) (%d+) (%d+)$')
+  if not at then
+    return 0, 0
+  end
+  return NOW - tonumber(at) > LONGEST_SILENCE and NOW + GRACE_PERIOD or tonumber(grace), tonumber(moving)
+end
+local function write_pulse(grace, moving)
+  call('SET', pulse_key(), text(NOW) .. ' ' .. text(grace) .. ' ' .. text(moving), 'PX', LONGEST_OUTAGE)
+end
+local function copy_lease(from, to, ...)
+  local values, fields = weigh(call('HMGET', from, unpack(FIELDS))), {...}
+  for i, field in ipairs(FIELDS) do
+    if values[i] then
+      fields[#fields + 1], fields[#fields + 2] = field, values[i]
+    end
+  end
+  call('HSET', to, unpack(fields))
+end
+local function keep_spare(object, holder, moment)
+  if moment ~= math.huge then
+    local spare = spare_key(object, holder)
+    copy_lease(lease_key(object, holder), spare, 'ends', text(moment), 'prolonged', '0')
+    call('PEXPIREAT', spare, text(moment + LONGEST_OUTAGE))
+  end
+end
+local function prolong_for_grace(object, holder, expiry)
+  local spare = spare_key(object, holder)
+  local t = try('HMGET', spare, 'ends', 'prolonged', 'token')
+  if tonumber(t[1] or '') ~= score_of(expiry) or not t[3] then
+    return false -- there is no copy, or it is of an earlier lease
+  end
+  local grace, moving = read_pulse()
+  local moment = math.max(t[2] == '0' and grace or 0, moving)
+  if moment <= NOW then
+    return false
+  end
+  local twin, ends = lease_key(object, holder), text(moment)
+  call('UNLINK', twin) -- allowed at maxmemory, and so is what follows
+  copy_lease(spare, twin)
+  call('PEXPIREAT', twin, ends)
+  call('ZADD', object.leases, ends, holder)
+  call('HSET', spare, 'ends', ends, 'prolonged', '1')
+  object.ends, object.changed = false, true
+  return true
+end
+lib.grace = {keep_spare=keep_spare, prolong_for_grace=prolong_for_grace, read_pulse=read_pulse,
+  write_pulse=write_pulse}
+end
+do
+local read_pulse, write_pulse = lib.grace.read_pulse, lib.grace.write_pulse
+operation('pulse_note', FREES, function()
+  local moving_ms = whole(1, 'moving_ms', 0)
+  local grace, moving = read_pulse()
+  moving = math.max(moving, moving_ms > 0 and NOW + moving_ms or 0)
+  write_pulse(grace, moving)
+  return {'renewed', -1, until_moment(math.max(grace, moving))}
+end)
+end
+do
+local prolong_for_grace = lib.grace.prolong_for_grace
 local check_types, record, save, set = lib.journal.check_types, lib.journal.record, lib.journal.save,
   lib.journal.set
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
-local id_of, lease_key, meta_of = lib.names.id_of, lib.names.lease_key, lib.names.meta_of
+local id_of, lease_key, meta_of, spare_key = lib.names.id_of, lib.names.lease_key, lib.names.meta_of,
+  lib.names.spare_key
 local forget, remember = lib.retries.forget, lib.retries.remember
 local shares = lib.shares.shares
 local EXPIRY_BATCHES = 200
@@ -1030,7 +1106,7 @@ local function drop_lease(object, holder)
   if call('ZREM', object.leases, holder) == 0 then
     return false
   end
-  call('UNLINK', lease_key(object, holder))
+  call('UNLINK', lease_key(object, holder), spare_key(object, holder))
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true
@@ -1076,7 +1152,9 @@ local function expire(object)
       if not may_go_on() then
         return
       end
-      end_lease(object, due[i], due[i + 1])
+      if object.window or not prolong_for_grace(object, due[i], due[i + 1]) then
+        end_lease(object, due[i], due[i + 1])
+      end
     end
     if #due < 2 * PAGE then
       break
@@ -2257,6 +2335,7 @@ end)
 end
 do
 local finish = lib.finish.finish
+local keep_spare = lib.grace.keep_spare
 local announce = lib.journal.announce
 local USES = lib.keys.USES
 local moment_after, set_expiry = lib.leases.moment_after, lib.leases.set_expiry
@@ -2269,7 +2348,8 @@ local function renew(object, holder, token, asked)
   if not held then
     return {object.epoch and 'lost' or 'absent', -1, '', 0, 0}
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'ttl', 'permits', 'claim', 'request')
+  local t = call('HMGET', lease_key(object, holder), 'token', 'ttl', 'permits', 'claim', 'request', 'uid',
+    'guestuid')
   if not t[1] or score_of(held) <= NOW or ((t[4] or token ~= '') and token ~= t[1]) then
     return {'lost', -1, t[1] or '', 0, 0}
   end
@@ -2283,6 +2363,9 @@ local function renew(object, holder, token, asked)
     confirm(object, holder, t[5])
   else
     call('HINCRBY', object.meta, 'renewals', 1)
+  end
+  if t[6] or t[7] then
+    keep_spare(object, holder, moment)
   end
   return {'renewed', -1, t[1], until_moment(moment), tonumber(t[3])}, t[4] and moment >= object.expiry_before
 end

@@ -10,16 +10,16 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX
+from konductor_core.pods.annotations import ARRIVES, DONE_INDEXES, JOB_INDEX
 from konductor_core.pods.variables import Variables
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.attempts import Attempt, moment_ms
+from konductor_core.work.attempts import Attempt, called, moment_ms
 from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-__all__ = ["Job", "is_within", "pod_of", "ranges_of", "ranges_text", "size_of"]
+__all__ = ["Job", "is_within", "owes_arrivals", "pod_of", "ranges_of", "ranges_text", "size_of"]
 
 Ranges = tuple[tuple[int, int], ...]
 
@@ -142,6 +142,16 @@ class Job:
             templates=templates,
             has_deletion_timestamp="deletionTimestamp" in metadata,
         )
+
+
+def owes_arrivals(job: Mapping[str, Any]) -> bool:
+    """Tell if a Job of the API has work that arrives somewhere, by an annotation or by a command."""
+    spec = job.get("spec") or {}
+    template = spec.get("template") or {}
+    annotations = (template.get("metadata") or {}).get("annotations") or {}
+    steps = called(template.get("spec") or {}, job["metadata"]["namespace"])
+    arrives = any(name in annotations for name in ARRIVES.values()) or any(step.verb == "arrive" for step in steps)
+    return arrives and spec.get("completions") != 0
 
 
 def size_of(spec: Mapping[str, Any]) -> int:

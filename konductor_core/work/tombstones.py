@@ -18,9 +18,15 @@ from konductor_core.work.jobs import Job
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["LABEL", "Tombstone", "data_of"]
+__all__ = ["LABEL", "LIMIT", "NAMESPACE_LABEL", "Tombstone", "data_of", "limit_reached", "weight_of"]
 
 LABEL: Final = f"{PREFIX}tombstone"
+NAMESPACE_LABEL: Final = f"{PREFIX}tombstone-namespace"
+"""The label with the namespace of the pod or Job. Tombstones of earlier releases lack it."""
+
+LIMIT: Final = 1_000
+UNIT: Final = 10_000
+"""The most tombstones of one namespace. A large one counts once for each `UNIT` of characters."""
 
 MORE: Final = "more"
 """The key of the data with the fields that format 3 lacks. A controller of that release refuses unknown fields."""
@@ -37,6 +43,7 @@ class Tombstone(NamedTuple):
     key: ObjectRef
     uid: str
     deleted: Attempt | Job | None
+    weight: int = 1
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Tombstone:
@@ -47,7 +54,22 @@ class Tombstone(NamedTuple):
             deleted = _job(fields, moment_ms(metadata.get("creationTimestamp"))) if "job" in data else _attempt(fields)
         except (LookupError, TypeError, ValueError):
             deleted = None
-        return cls(ObjectRef("ConfigMap", metadata["namespace"], metadata["name"]), metadata["uid"], deleted)
+        return cls(
+            ObjectRef("ConfigMap", metadata["namespace"], metadata["name"]), metadata["uid"], deleted, weight_of(data)
+        )
+
+
+def weight_of(data: Mapping[str, str] | None) -> int:
+    """Return how many times a tombstone with this data counts for the limit."""
+    return 1 + sum(map(len, (data or {}).values())) // UNIT
+
+
+def limit_reached() -> str:
+    """Return the report for a namespace that has no room for another tombstone."""
+    return (
+        f"the namespace has reached its limit of {LIMIT:,} tombstones, so only running controllers remember how "
+        "deleted pods and Jobs have ended: delete them more slowly, or check that the controller reaches Redis"
+    )
 
 
 def data_of(deleted: Attempt | Job) -> dict[str, str]:

@@ -1,7 +1,7 @@
 -- Names of keys. All of a namespace share a hash tag, so they are on the server that the routing key leads to.
 
 --@export alive_key, awaited_key, dirty_key, guest_of, guests_key, id_of, index_key, is_parked, lease_key, meta_of
---@export names_key, namespace_of, request_key, sequence_key, split_id, waiters_key, wake_key
+--@export names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key, split_id, waiters_key, wake_key
 
 -- All objects of the namespace.
 local function index_key()
@@ -42,6 +42,11 @@ local function alive_key(uid)
   return PREFIX .. 'alive:' .. uid
 end
 
+-- When a controller has last reached Redis.
+local function pulse_key()
+  return PREFIX .. 'pulse'
+end
+
 -- The namespaces that this one is shared with.
 local function guests_key()
   return PREFIX .. 'guests'
@@ -73,6 +78,10 @@ end
 
 local function lease_key(object, holder)
   return object.meta .. ':lease:' .. holder
+end
+
+local function spare_key(object, holder)
+  return object.meta .. ':spare:' .. holder
 end
 
 -- 'konductor:{ns}:semaphore:x' -> 'semaphore/x'

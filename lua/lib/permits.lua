@@ -1,9 +1,10 @@
 -- Objects that grant permits: the permits in use, the next expiry, the head of the queue.
 
+--@import grace: prolong_for_grace
 --@import journal: check_types, record, save, set
 --@import key_lists: key_lists
 --@import keys: keys
---@import names: id_of, lease_key, meta_of
+--@import names: id_of, lease_key, meta_of, spare_key
 --@import retries: forget, remember
 --@import shares: shares
 --@export STARTED, check_count, conclude, drop_lease, end_lease, entry_of, expect_end, fits, head_of, in_use
@@ -76,7 +77,7 @@ local function drop_lease(object, holder)
   if call('ZREM', object.leases, holder) == 0 then
     return false
   end
-  call('UNLINK', lease_key(object, holder))
+  call('UNLINK', lease_key(object, holder), spare_key(object, holder))
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true
@@ -129,7 +130,9 @@ local function expire(object)
       if not may_go_on() then
         return
       end
-      end_lease(object, due[i], due[i + 1])
+      if object.window or not prolong_for_grace(object, due[i], due[i + 1]) then
+        end_lease(object, due[i], due[i + 1])
+      end
     end
     if #due < 2 * PAGE then
       break

@@ -159,6 +159,20 @@ def test_an_older_server_reads_the_volume_after_a_rollback(pod, fresh_server):
         assert {each.token for each in k.semaphore("s").status().holders} == tokens
 
 
+def test_the_controller_has_a_user_with_its_own_commands_and_the_present_password(pod):
+    pod.start("first")
+    pod.stop()
+    pod.start("second")
+    with pod.client("controller", "second") as client:
+        assert client.config_get("maxmemory")
+        assert client.execute_command("ACL", "SETUSER", "konductor-a", "on", *acl.tenant("a"))
+        for command in ("FLUSHALL", "SHUTDOWN", "REPLICAOF NO ONE", "KEYS *", "GET other", "MONITOR"):
+            with pytest.raises(redis.exceptions.NoPermissionError):
+                client.execute_command(*command.split())
+    with pod.client("controller", "first") as client, pytest.raises(redis.AuthenticationError):
+        client.ping()
+
+
 def test_the_password_is_on_the_volume_only_as_a_hash_that_nobody_else_can_read(pod: Pod) -> None:
     pod.start("first")
     file = pod.data / "users.acl"

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from konductor_core import Konductor, errors
 from konductor_core.errors import KonductorError
 from konductor_core.flows import presence
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.permits import AcquireRequest, acquire
 from konductor_core.flows.upkeep import expect
 from konductor_core.settings.config import DEFAULT_URL, IN_CLUSTER_URL, SOURCES, Settings
 from konductor_core.settings.redis_url import IGNORED, OPTIONS
@@ -94,8 +94,20 @@ def _is_of(row: list[str], kind: str) -> bool:
 OF_KEYED = ("keyed", "keyttl", "newest", "reach", "resumes", "kept", "wanted")
 """Further fields in the hashes of keyed objects and of keys."""
 
-CONTROLLERS = ("functions", "users", "guests", "hosts", "marker", "mirrors", "namespaces", "obstacles", "written")
+CONTROLLERS = (
+    "functions",
+    "users",
+    "guests",
+    "hosts",
+    "marker",
+    "mirrors",
+    "namespaces",
+    "obstacles",
+    "pulse",
+    "written",
+)
 """Keys that only the controller writes."""
+OF_POD = AcquireRequest((keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "b"),), (1,), "p", owner=Owner("p", "uid"))
 
 
 def _look(client: redis.Redis) -> set[str]:
@@ -131,6 +143,7 @@ def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
         look(k, "ready", migrate="Running")
         lease = semaphore.acquire(permits=2)
         k.driver.run(presence.show("ns", "uid"))
+        k.semaphore("keyed", key="b").renew("p", k.driver.run(acquire(OF_POD, 0))[0].token)
         k.driver.run(presence.note_gone("ns", "uid"))
         both = keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "a"), keys.ObjectKeys("ns", Kind.SEMAPHORE, "s")
         k.driver.call(AcquireRequest(both, (1, 1), "both", owner=Owner()).call("wait"))

@@ -5,7 +5,10 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
+import pytest
+
 from konductor_core.pods.annotations import PREFIX, SYSTEM_NAMESPACE, WEBHOOK
+from tests.deploy.rendering import ROOT
 from tests.e2e.cluster import PATIENCE, Document, environment, kubectl, pod
 from tests.e2e.test_objects import barrier, semaphore
 from tests.support.servers import until
@@ -157,3 +160,45 @@ def test_a_pod_that_takes_only_the_url_from_the_secret_is_told_to_take_the_autho
     namespace.apply({"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {"name": "m"}, "spec": {}})
     said = namespace.run("by-hand", "koncli mutex status m 2>&1 || true", env=environment()[:1])
     assert "KONDUCTOR_REDIS_CA from the key ca.crt of the Secret konductor-connection" in said
+
+
+@pytest.mark.parametrize("annotations", [{}, {"acquire_mutex": "m"}])
+def test_a_pod_with_a_read_only_var_run_starts_and_connects(namespace, annotations):
+    namespace.apply({"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {"name": "m"}, "spec": {}})
+    script = "test -s $KONDUCTOR_CONNECTION_DIR/redis-url; koncli mutex status m"
+    made = annotated("agent", script + "; ls $KONDUCTOR_RUN_DIRECTORY/grants" * bool(annotations), **annotations)
+    made["spec"] |= {"automountServiceAccountToken": False, "volumes": [{"name": "run", "emptyDir": {}}]}
+    made["spec"]["containers"][0]["volumeMounts"] = [{"name": "run", "mountPath": "/var/run", "readOnly": True}]
+    namespace.until_status("mutex/m", {"phase": "Unlocked"})
+    until(lambda: namespace.there("secret/konductor-connection"), "pods have a connection", interval=0.2)
+    namespace.apply(made)
+    ended(namespace, "agent")
+
+
+@pytest.mark.parametrize("requests", [{"cpu": "200m", "memory": "128Mi"}, {}])
+def test_a_pod_with_resources_of_its_own_runs_under_the_defaults_of_a_limit_range(namespace, requests):
+    filled = {"default": {"cpu": "1", "memory": "512Mi"}, "defaultRequest": {"cpu": "100m", "memory": "256Mi"}}
+    spec = {"limits": [{"type": "Container", **filled}]}
+    namespace.apply({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}, "spec": spec})
+    namespace.apply({"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {"name": "m"}, "spec": {}})
+    made, limits = annotated("load", "true", acquire_mutex="m"), {"cpu": "400m", "memory": "256Mi"}
+    made["spec"]["resources"] = {"requests": requests, "limits": limits}
+    made["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "50m", "memory": "64Mi"}, "limits": limits}
+    namespace.apply(made)
+    ended(namespace, "load")
+
+
+def test_pods_are_admitted_again_within_seconds_after_the_configuration_was_replaced(namespace):
+    for _ in range(2):  # the regular check of the certificate may follow one of them by chance
+        kubectl("replace", "-f", str(ROOT / "deploy/base/webhook-configuration.yaml"))
+        given = json.dumps(annotated("p", "true", wait_barrier="b"))
+        until(
+            lambda: "caBundle" in kubectl("get", "mutatingwebhookconfiguration", "-o", "json"), "it is back", timeout=8
+        )
+        until(
+            lambda given=given: (
+                "created" in namespace("create", "--dry-run=server", "-f", "-", given=given, check=False)
+            ),
+            "a pod is admitted",
+            timeout=8,
+        )

@@ -3,6 +3,7 @@
 import subprocess
 import sys
 from base64 import b64decode
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -32,6 +33,27 @@ def master():
     return next(each for each in range(3) if cli(each, "ROLE").startswith("master"))
 
 
+@contextmanager
+def three_servers():
+    """Follow the steps of docs/high-availability.md, with `kubectl apply` in place of Helm, and return to one."""
+    system("delete", REDIS, "--cascade=foreground")
+    try:
+        install("redis.replicas=3")
+        yield
+    finally:
+        system("delete", REDIS, "--cascade=foreground", "--ignore-not-found")
+        system("delete", "pvc", "data-konductor-redis-1", "data-konductor-redis-2", "--ignore-not-found")
+        system("delete", "service", *(f"konductor-redis-{each}" for each in range(3)), "--ignore-not-found")
+        system("delete", "poddisruptionbudget/konductor-redis", "--ignore-not-found")
+        install()
+
+
+def connection(namespace):
+    if not namespace.there("secret/konductor-connection"):
+        return ""
+    return b64decode(namespace.get("secret/konductor-connection")["data"]["redis-url"]).decode()
+
+
 def hold_and_wait(namespace, **more):
     namespace.apply(konductor("Mutex", "m"), annotated("holder", STAY, acquire_mutex="m", **more))
     eventually("the holder runs", lambda: running(namespace, "holder"))
@@ -53,20 +75,14 @@ def test_an_outage_longer_than_the_ttl_gives_no_permit_to_a_waiter(namespace):
 
 @pytest.mark.timeout(900)
 def test_one_server_becomes_three_with_its_data_and_they_survive_the_masters_volume(namespace):
-    """The steps of docs/high-availability.md, with `kubectl apply` in place of Helm."""
     token = hold_and_wait(namespace)
     namespace.apply(konductor("Barrier", "b", expected=2))
     namespace.run("first", "koncli barrier arrive b")
     cli(0, "SET", "not-restored", "kept")
 
-    def url():
-        return b64decode(namespace.get("secret/konductor-connection")["data"]["redis-url"]).decode()
-
-    system("delete", REDIS, "--cascade=foreground")
-    try:
-        install("redis.replicas=3")
+    with three_servers():
         assert master() == 0
-        eventually("new pods use Sentinels", lambda: "+sentinel://" in url())
+        eventually("new pods use Sentinels", lambda: "+sentinel://" in connection(namespace))
         system("delete", "pvc/data-konductor-redis-0", "--wait=false")
         system("delete", "pod/konductor-redis-0")
         eventually("a replica takes over", lambda: any(cli(each, "ROLE").startswith("master") for each in (1, 2)))
@@ -81,12 +97,6 @@ def test_one_server_becomes_three_with_its_data_and_they_survive_the_masters_vol
         system("rollout", "restart", REDIS)
         system("rollout", "status", REDIS, "--timeout=240s")
         master()
-    finally:
-        system("delete", REDIS, "--cascade=foreground", "--ignore-not-found")
-        system("delete", "pvc", "data-konductor-redis-1", "data-konductor-redis-2", "--ignore-not-found")
-        system("delete", "service", *(f"konductor-redis-{each}" for each in range(3)), "--ignore-not-found")
-        system("delete", "poddisruptionbudget/konductor-redis", "--ignore-not-found")
-        install()
-    eventually("new pods use one server", lambda: "+sentinel://" not in url())
+    eventually("new pods use one server", lambda: "+sentinel://" not in connection(namespace))
     assert cli(0, "GET", "not-restored").strip() == "kept"
     assert "waiter" in namespace.run("last", "koncli mutex status m")

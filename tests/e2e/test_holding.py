@@ -13,9 +13,11 @@ def changed(document, **spec):
 @pytest.mark.core
 def test_a_signalled_pod_is_replaced_if_its_app_would_be_restarted(namespace):
     """The app has no environment, and another group than the keeper."""
-    namespace.apply(konductor("Semaphore", "s", permits=2))
-    for name, policy in (("once", "Never"), ("again", "Always")):
-        made = annotated(name, f'exec env -i /bin/sh -c "{STAY}"', acquire_semaphore="s", ttl="15s", on_lost="signal")
+    namespace.apply(konductor("Semaphore", "s", permits=2), konductor("Barrier", "b", expected=1))
+    for name, policy in (("once", "Never"), ("again", "OnFailure")):
+        script = STAY if policy == "Never" else STAY.replace("exit 0", "exit 1")
+        made = annotated(name, f'exec env -i /bin/sh -c "{script}"', acquire_semaphore="s", ttl="15s", on_lost="signal")
+        made["metadata"]["annotations"]["konductor.io/arrive-barrier"] = "b"  # so the controller marks it as stopped
         made["spec"]["securityContext"]["runAsUser"] = 1000
         made["spec"]["containers"][0]["securityContext"]["runAsGroup"] = 1234
         namespace.apply(changed(made, restartPolicy=policy))
@@ -28,8 +30,12 @@ def test_a_signalled_pod_is_replaced_if_its_app_would_be_restarted(namespace):
 
 @pytest.mark.core
 def test_a_pod_whose_image_is_missing_gives_way_to_the_next(namespace):
+    """A helper runs beside it, as in a step of Argo Workflows."""
     namespace.apply(konductor("Mutex", "m"))
     typo = annotated("typo", "true", acquire_mutex="m", start_timeout="2s")
+    typo["spec"]["containers"].append(
+        {**typo["spec"]["containers"][0], "name": "helper", "command": ["sh", "-c", STAY]}
+    )
     typo["spec"]["containers"][0] |= {"image": "localhost/missing:1", "imagePullPolicy": "Never"}
     namespace.apply(typo)
     namespace.run("asks", "until koncli explain typo | grep 'cannot start.*ErrImageNeverPull'; do sleep 0.5; done")
@@ -60,3 +66,27 @@ def test_pods_that_fill_the_quota_of_the_job_they_wait_for_are_told_so(namespace
     namespace.apply(job("extract", annotated("extract", "true", arrive_barrier="b")))
     told = ("get", "events", "--field-selector", "involvedObject.name=load,reason=Deadlock")
     eventually("the pod is told", lambda: "fill the quota that job/extract needs" in namespace(*told))
+
+
+def test_a_pod_whose_command_cannot_be_executed_gives_way_to_the_next(namespace):
+    namespace.apply(konductor("Mutex", "m"))
+    typo = annotated("typo", "true", acquire_mutex="m", start_timeout="2s")
+    typo["spec"]["containers"][0]["command"] = ["/missing"]
+    namespace.apply(changed(typo, restartPolicy="OnFailure"))
+    namespace.until_status("mutex/m", {"phase": "Locked"})
+    namespace.apply(annotated("next", "true", acquire_mutex="m"))
+    ended(namespace, "next")
+    assert "StartTimedOut" in namespace("get", "events", "--field-selector", "involvedObject.name=typo")
+
+
+def test_a_scheduled_pod_whose_volume_does_not_mount_gives_way_and_runs_later(namespace):
+    namespace.apply(konductor("Mutex", "m"))
+    late = annotated("late", "true", acquire_mutex="m", wait_mode="schedule", start_timeout="5s")
+    late["spec"]["containers"][0]["volumeMounts"] = [{"name": "settings", "mountPath": "/settings"}]
+    namespace.apply(changed(late, volumes=[{"name": "settings", "configMap": {"name": "settings"}}]))
+    namespace.until_status("mutex/m", {"phase": "Locked"})
+    namespace.apply(annotated("next", "true", acquire_mutex="m"))
+    ended(namespace, "next")
+    assert "PermitsReturned" in namespace("get", "events", "--field-selector", "involvedObject.name=late")
+    namespace("create", "configmap", "settings")
+    ended(namespace, "late")

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import subprocess
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from tests.deploy.rendering import ROOT
 from tests.e2e.cluster import SYSTEM, Document, Namespace, kubectl, lose_everything, pod
 from tests.support.servers import until
 
@@ -101,3 +103,16 @@ def test_redis_loads_its_functions_itself_and_runs_no_code_of_pods(namespace: Na
         assert "does not allow this user to run EVAL" in namespace.run(
             "coder", f'PATH=/opt/konductor/python/bin:$PATH python3 -c "{evaluate}" 2>&1 || true'
         )
+
+
+def test_the_documented_backup_restores_an_open_barrier(namespace, tmp_path):
+    blocks = [part.partition("```")[0] for part in (ROOT / "docs/operations.md").read_text().split("```sh\n")[1:]]
+    save, restore = (block for block in blocks if "objects.yaml" in block)
+    namespace.apply(an_object("Barrier", expected=1))
+    namespace.run("one", "koncli barrier arrive x")
+    namespace.until_status("barrier/x", {"phase": "Open"})
+    subprocess.run(["bash", "-ec", save.replace(" -A ", f" -n {namespace.name} ")], cwd=tmp_path, check=True)
+    namespace("delete", "barrier/x")
+    subprocess.run(["bash", "-ec", restore], cwd=tmp_path, check=True)
+    ready("deployment/konductor-controller")
+    namespace.run("two", "until koncli barrier wait x --timeout=5s; do sleep 1; done")

@@ -122,3 +122,46 @@ def test_the_api_server_finds_no_mistake_in_the_types_of_a_policy():
     until(lambda: all(each.get("observedGeneration") for each in statuses().values()), "all are checked", interval=0.5)
     assert len(statuses()) >= 4
     assert {name: each["typeChecking"] for name, each in statuses().items() if each.get("typeChecking")} == {}
+
+
+def _policy(name, **spec):
+    return json.dumps(
+        {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name}, "spec": spec}
+    )
+
+
+REDIS_PODS = {"matchLabels": {"app.kubernetes.io/component": "redis"}}
+TOKEN = {
+    "type": "kubernetes.io/service-account-token",
+    "metadata": {
+        "name": "konductor-webhook",
+        "annotations": {"kubernetes.io/service-account.name": "konductor-controller"},
+    },
+}
+
+
+@pytest.mark.parametrize(
+    "account, place, given",
+    [
+        (WEBHOOK, SYSTEM, _secret("other")),
+        (WEBHOOK, SYSTEM, _secret("", **TOKEN)),
+        (CONTROLLER, "kube-system", _secret("konductor-connection")),
+        (CONTROLLER, SYSTEM, _policy("any", podSelector={}, ingress=[{}])),
+        (CONTROLLER, SYSTEM, _policy("konductor-redis-clients", podSelector={})),
+        (CONTROLLER, SYSTEM, _policy("konductor-redis-clients", podSelector=REDIS_PODS, ingress=[{}])),
+        (CONTROLLER, SYSTEM, _policy("konductor-redis-clients", podSelector=REDIS_PODS, egress=[{}])),
+    ],
+)
+def test_the_accounts_create_nothing_but_their_own_objects(account, place, given):
+    assert "denied request" in kubectl(
+        account, "-n", place, "create", "--dry-run=server", "-f", "-", given=given, check=False
+    )
+
+
+def test_the_controller_lists_a_namespace_in_its_network_policy_and_has_a_redis_user_of_its_own(namespace):
+    policy = ("-n", SYSTEM, "get", "networkpolicy/konductor-redis-clients", "-o", "json")
+    until(lambda: namespace.name in kubectl(*policy, check=False), "the namespace may connect", interval=0.5)
+    script = ". /etc/redis/settings.sh; cli CLIENT LIST"
+    printed = kubectl("-n", SYSTEM, "exec", "konductor-redis-0", "-c", "redis", "--", "sh", "-c", script)
+    assert all(" user=controller " in line for line in printed.splitlines() if " name=konductor-controller " in line)
+    assert " name=konductor-controller " in printed

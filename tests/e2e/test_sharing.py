@@ -3,6 +3,7 @@
 import json
 import random
 import secrets
+import time
 from collections import Counter
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -216,3 +217,23 @@ def test_after_a_restore_only_the_living_guest_keeps_its_lease(places):
     over_the_cap = f"koncli -n {host.name} semaphore acquire db --permits={CAP} --timeout=0 2>&1 || true"
     assert f"1/{CAP} by this namespace" in living.run("more", over_the_cap)
     assert living("exec", "load", "-c", "main", "--", "sh", "-c", "cat /var/run/konductor/grants/*/state") == "held\n"
+
+
+def test_a_shared_namespace_that_is_deleted_and_applied_again_keeps_its_lock(places):
+    host, (team, other, _) = places
+    host.apply(konductor("Mutex", "m"))
+    lock = {"acquire_mutex": "m", "acquire_namespace": host.name}
+    team.apply(annotated("first", STAY, ttl="15s", on_lost="delete-pod", **lock))
+    eventually(lambda: running(team, "first"), "it runs")
+    token = host.until_status("mutex/m", {"phase": "Locked"})["status"]["token"]
+    kubectl("delete", "namespace", host.name)
+    eventually(lambda: "Error" in kubectl("get", "namespace", host.name, check=False), "it is gone")
+    time.sleep(20)  # noqa: TID251 - it stays away for longer than the TTL
+    kubectl("create", "namespace", host.name)
+    share(host, team, other)
+    host.apply(konductor("Mutex", "m"))
+    other.apply(annotated("second", "true", **lock))
+    (holder,) = host.until_status("mutex/m", {"waiting": 1})["status"]["holders"]
+    assert (holder["token"], running(team, "first")) == (token, True)
+    team("delete", "pod/first")
+    ended(other, "second")

@@ -277,7 +277,7 @@ def test_every_change_of_the_phase_is_told_and_stands_in_the_history(bench: Benc
         ("closed", "by hand"),
         ("decided", "Open, but Closed by hand"),
         ("opened", "by its conditions again"),
-        ("reset", bench.k._caller.signature()),
+        ("reset", bench.k._caller.signature(bench.k.namespace)),
     ]
 
 

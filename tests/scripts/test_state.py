@@ -24,6 +24,7 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "barrier_wait": ("r", "a", 0, "", "- a"),
     "barrier_withdraw": ("a", "name", "", "", ""),
     "dirty_clean": (f"{Kind.SEMAPHORE.key}/x", 7),
+    "pulse_note": (0,),
     "gate_define": ("cli", "{}", "[]", 1, 0, 0),
     "gate_evaluate": ("7", "[]", "Open", 1, "", ""),
     "gate_import": ("cli", "{}", "[]", 1, 0, 0, "", 7, 7, "Waiting", 0, "", "", 0, ""),
@@ -81,7 +82,8 @@ def fail_in_the_middle(bench: Bench) -> None:
 @pytest.mark.parametrize("operation", OPERATIONS)
 def test_after_a_failed_call_every_function_does_the_same_as_before(fake: Bench, operation: str) -> None:
     kind = kind_of(operation)
-    key = fake.keys("x", kind).meta if operation != "dirty_clean" else f"konductor:{{{NAMESPACE}}}:dirty"
+    part = operation.partition("_")[0]
+    key = f"konductor:{{{NAMESPACE}}}:{part}" if part in {"dirty", "pulse"} else fake.keys("x", kind).meta
     found = []
     for attempt in range(2):
         if attempt:

@@ -12,9 +12,10 @@ import pytest
 from konductor_core.certificates.material import Lifetimes, server_names
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
+from konductor_webhook.server.configuration import configurations
 from konductor_webhook.server.rotation import Certificate, Files, Shared, keep_loaded
 from tests.support.certificates import Authority
-from tests.support.servers import PATIENCE
+from tests.support.servers import PATIENCE, eventually
 from tests.webhook.api import CONFIGURATIONS, Api, cluster_of
 
 if TYPE_CHECKING:
@@ -58,6 +59,20 @@ async def test_a_look_at_which_nothing_is_due_writes_nothing() -> None:
         api.writes.clear()
         assert await one.pair() == first
         assert api.writes == []
+
+
+async def test_a_bundle_that_was_removed_is_restored_long_before_the_next_check(monkeypatch):
+    monkeypatch.setattr("konductor_webhook.server.rotation.LOOK_INTERVAL", 0.01)
+    async with cluster_of(api := Api()) as cluster:
+        certificate = Certificate()
+        keeping = asyncio.create_task(keep_loaded(certificate, replica(cluster), 3600))
+        await certificate.loaded.wait()
+        published = api.bundles
+        key = CONFIGURATIONS[1], None, WEBHOOK
+        api.objects[key] = {**configurations(SYSTEM_NAMESPACE)[1], "metadata": api.objects[key].raw["metadata"]}
+        assert api.bundles != published
+        await eventually(lambda: api.bundles == published, "it is restored")
+        keeping.cancel()
 
 
 async def test_what_one_replica_renews_all_others_show() -> None:

@@ -176,6 +176,10 @@ securityContext:
 {{- if .Values.redis.enabled }}
 - name: KONDUCTOR_REDIS_URL
   value: {{ include "konductor.redisUrl" . }}
+{{- if ne .Values.controller.tenancy "shared" }}
+- name: KONDUCTOR_REDIS_USERNAME
+  value: controller
+{{- end }}
 - name: KONDUCTOR_REDIS_PASSWORD
   valueFrom:
     secretKeyRef:

@@ -205,7 +205,7 @@ subjects:
     name: konductor-webhook
     namespace: {{ .Release.Namespace }}
 ---
-# It writes tombstones. It makes and renews its certificate, which all replicas share, and lets the API server trust it.
+# It writes and counts tombstones. It makes and renews its certificate, which all replicas share.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -213,7 +213,7 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [create]
+    verbs: [create, list]
   {{- if not $given }}
   - apiGroups: [""]
     resources: [secrets]

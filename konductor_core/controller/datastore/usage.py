@@ -53,7 +53,10 @@ return reply
 _CLEAR: Final = """
 local found = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ARGV[3])
 for _, key in ipairs(found[2]) do
-  redis.call('UNLINK', key)
+  local object = ARGV[4] == 'keep' and string.match(key, '^konductor:{[^}]+}:%a+:[^:/]+')
+  if not object or redis.pcall('HEXISTS', object, 'former') ~= 1 then
+    redis.call('UNLINK', key)
+  end
 end
 return found[1]
 """
@@ -140,12 +143,15 @@ class Usage:
                 return
             await asyncio.sleep((boottime() - started) * (1 if is_urgent else 9))
 
-    async def clear(self, namespace: str) -> None:
-        """Delete all keys of a namespace, also those that Konductor did not write."""
+    async def clear(self, namespace: str, *, keep_leases: bool = False) -> None:
+        """Delete all keys of a namespace, also those that Konductor did not write.
+
+        With `keep_leases`, what a deleted custom resource leaves to its successor stays.
+        """
         for server, load in (await self.loads()).items():
             cursor = "" if load.is_master else "0"
             while cursor != "0":
-                words = (cursor or "0", keys.everything(namespace), str(KEYS_AT_ONCE))
+                words = (cursor or "0", keys.everything(namespace), str(KEYS_AT_ONCE), "keep" if keep_leases else "")
                 cursor = await self._run(server, "EVAL", _CLEAR, "0", *words)
 
     async def _run(self, server: str, *words: str) -> Any:  # noqa: ANN401 - any reply

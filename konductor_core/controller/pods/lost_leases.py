@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows.leases import pod_of_loss
+from konductor_core.flows.leases import pod_of_loss, reason_of_loss
+from konductor_core.flows.obstacles import printable
 from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import LEASE_LOST, STOPPED, Annotation
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Event
@@ -59,8 +61,9 @@ class LostLeases:
     lease.
     """
 
-    def __init__(self, view: View, api: KubernetesClient, notices: Notices) -> None:
+    def __init__(self, view: View, api: KubernetesClient, notices: Notices, nodes: UnreadyNodes) -> None:
         self._view = view
+        self._nodes = nodes
         self._api = api
         self._notices = notices
         self._queue: WorkQueue[ObjectRef] = WorkQueue(
@@ -69,9 +72,11 @@ class LostLeases:
         self._held: defaultdict[str, dict[ObjectRef, _Lease]] = defaultdict(dict)
         """The leases of each pod by its uid."""
         self._objects: defaultdict[ObjectRef, _Object] = defaultdict(_Object)
-        self._lost: dict[str, list[ObjectRef]] = {}
+        self._lost: dict[str, dict[ObjectRef, str]] = {}
+        """How each lost lease has ended, by the uid of its pod."""
         self._pods = {pod.uid: key for key, pod in view.pods.items.items()}
         view.pods.listeners.append(self._pod_changed)
+        nodes.listeners.append(self._node_changed)
 
     async def run(self) -> None:
         """Report until cancelled."""
@@ -98,7 +103,7 @@ class LostLeases:
             for holder in known.uids.keys() - {each.holder for each in status.holders}:
                 for pod, lease in self._relying(key, holder):
                     if 0 < lease.since_ms <= status.created_ms and not pod.containers.keeper_runs:
-                        self._lose(pod, key)
+                        self._lose(pod, key, "the object was reset or made anew")
 
     def _hold(self, uid: str, key: ObjectRef, lease: _Lease) -> None:
         if uid and self._held[uid].get(key, lease).holder == lease.holder:
@@ -112,6 +117,11 @@ class LostLeases:
             self._pods[after.uid] = key
             if after.uid in self._lost and _must_go(after):
                 self._queue.add(key)
+
+    def _node_changed(self, name: str, *_: object) -> None:
+        for uid in self._lost:
+            if (pod := self._pod(uid)) and pod.node == name:
+                self._queue.add(pod.key)
 
     def _forget(self, uid: str) -> None:
         self._lost.pop(uid, None)
@@ -134,14 +144,16 @@ class LostLeases:
         key = key._replace(key=event.key or "")
         if event.type == "lost" and (pod := self._pod(pod_of_loss(event.detail or "") or "")):
             if key in self._held.get(pod.uid, ()) and key.namespace in _namespaces_of(pod):
-                self._lose(pod, key)
+                self._lose(pod, key, f"its keeper reports that {reason_of_loss(event.detail or '')}")
             else:
                 log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, key.id)
         elif event.type in {"expired", "force-released"}:
             for pod, lease in self._relying(key, event.holder or ""):
                 is_later = (event.until_ms or event.at_ms) > lease.since_ms  # an expiry has no token
                 if event.token == lease.token or (not event.token and is_later):
-                    self._lose(pod, key)
+                    is_forced = event.type == "force-released"
+                    cause = f"it was released by force, {event.detail}" if is_forced else "it expired without a renewal"
+                    self._lose(pod, key, cause)
 
     def _relying(self, key: ObjectRef, holder: str) -> Iterator[tuple[Pod, _Lease]]:
         """Yield the pods whose apps rely on a holder's lease. Before its app may start, a pod acquires it again."""
@@ -149,26 +161,31 @@ class LostLeases:
             if (pod := self._pod(uid)) and pod.containers.is_initialized and _acquires(pod, key):
                 yield pod, self._held[uid][key]
 
-    def _lose(self, pod: Pod, key: ObjectRef) -> None:
-        if key not in self._lost.setdefault(pod.uid, []):
-            self._lost[pod.uid].append(key)
+    def _lose(self, pod: Pod, key: ObjectRef, cause: str) -> None:
+        if key not in self._lost.setdefault(pod.uid, {}):
+            self._lost[pod.uid][key] = printable(cause)
             self._queue.add(pod.key)
 
     async def _work(self, key: ObjectRef) -> None:
         self._queue.forget(key)
         pod = self._view.pod(key)
-        if pod is None or pod.ended or pod.deleting or pod.uid not in self._lost:
+        if pod is None or pod.ended or pod.uid not in self._lost:
             return
-        deletes = _must_go(pod)
+        deletes, is_stranded = _must_go(pod), pod.node in self._nodes
+        if pod.deleting and not is_stranded:
+            return
         if deletes:
             outcome = f"; the pod is being deleted, as {Annotation.ON_LOST} asks"
         elif _wanted(pod).on_lost == "continue":
             outcome = f"; it works on, maybe beside the next holder: stop it, or set {Annotation.ON_LOST}"
         else:
             outcome = ""
-        for lost in tuple(self._lost[pod.uid]):
-            await self._notices.tell(pod.key, pod.uid, "LeaseLost", f"lost its lease of {lost.id}{outcome}")
-        if deletes:
+        if is_stranded:
+            outcome += f"; its node {pod.node} is not ready, so no deletion stops the app: check that the node is off"
+        for lost, cause in tuple(self._lost[pod.uid].items()):
+            message = f"lost its lease of {lost.relative_to(pod.key.namespace)}: {cause}{outcome}"
+            await self._notices.tell(pod.key, pod.uid, "LeaseLost", message, identity=f"{lost} {deletes} {is_stranded}")
+        if deletes and not pod.deleting:
             if pod.attempt:  # its Job may take an exit code of 0 for a success
                 with suppress(Missing, Conflict):
                     await self._api.patch(pod.key, {"metadata": {"uid": pod.uid, "annotations": {STOPPED: LEASE_LOST}}})

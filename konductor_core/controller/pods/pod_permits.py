@@ -2,8 +2,8 @@
 
 A pod with `wait-mode: schedule` asks once its waits have ended and no other scheduling gate holds it back. Redis has
 the state of its request, so that another replica continues it. One call sends the heartbeats of many pods. A grant is
-renewed until the pod's own acquire container continues the lease. If the pod is not scheduled in time, its permits go
-to others, and that container queues.
+renewed until the pod's own acquire container continues the lease. If the pod is not scheduled in time, or its node
+does not start it, its permits go to others, and that container queues.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, KonductorError, NotShared, Unavailable
 from konductor_core.flows import parked
+from konductor_core.kube_client import ApiError, Scope
 from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
@@ -30,9 +31,11 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.flows.parked import Standing
     from konductor_core.flows.permits import AcquireRequest
+    from konductor_core.kube_client import KubernetesClient
     from konductor_core.pods.coordination import Coordination
     from konductor_core.values.identity import ObjectRef
 
@@ -62,7 +65,8 @@ class _Asker:
 
     `state` is that of its request as of the last heartbeat, empty until the first. `due` is when to send the next one,
     or to ask if Redis has no request, by the clock of the event loop. `is_ready` once all waits have ended. `order` is
-    that in which the pods were created. `reported` has the messages of its Events.
+    that in which the pods were created. `reported` has the messages of its Events. `bound_at` is when it was first
+    seen with its grant and a node, and `has_pulled` is true once an Event has shown a pull of one of its images.
     """
 
     pod: Pod
@@ -72,6 +76,8 @@ class _Asker:
     state: str = ""
     due: float = 0.0
     is_ready: bool = False
+    bound_at: float | None = None
+    has_pulled: bool = False
     reported: set[str] = field(default_factory=set)
 
     @property
@@ -86,8 +92,19 @@ class PodPermits:
     `on_news` is called with the key of a pod that has its permits, and of one that would ask if its waits had ended.
     """
 
-    def __init__(self, view: View, store: Store, notices: Notices, on_news: Callable[[ObjectRef], None]) -> None:
+    def __init__(
+        self,
+        view: View,
+        api: KubernetesClient,
+        store: Store,
+        notices: Notices,
+        on_news: Callable[[ObjectRef], None],
+        *,
+        nodes: UnreadyNodes,
+    ) -> None:
         self._view = view
+        self._api = api
+        self._nodes = nodes
         self._store = store
         self._notices = notices
         self._on_news = on_news
@@ -102,6 +119,7 @@ class PodPermits:
         )
         self._active = False
         view.pods.listeners.append(self._pod_changed)
+        nodes.listeners.append(self._node_changed)
 
     async def run(self) -> None:
         """Ask and send heartbeats until cancelled, first for the pods of the replica that was active before."""
@@ -155,13 +173,19 @@ class PodPermits:
                 self._forget(asker, cancels=False)
             else:
                 asker.pod = after
-                if before.gates != after.gates:  # from now on it may ask, or must be scheduled in time
+                if (before.gates, before.node) != (after.gates, after.node):  # it may ask, or has a new time limit
                     self.hear(asker.namespace, after.uid)
                     if asker.is_ready:
                         self.ask(after.uid)
         if after is not None and after.uid not in self._asks_in and (asker := _asker_for(after)):
             self._askers[asker.namespace][after.uid], self._asks_in[after.uid] = asker, asker.namespace
             self._queue.add(asker.namespace)
+
+    def _node_changed(self, name: str, *_: object) -> None:
+        for askers in self._askers.values():
+            for asker in askers.values():
+                if asker.pod.node == name and asker.state == Code.GRANTED:
+                    self._look(asker)
 
     def _forget(self, asker: _Asker, *, cancels: bool) -> None:
         del self._askers[asker.namespace][asker.pod.uid], self._asks_in[asker.pod.uid]
@@ -243,7 +267,9 @@ class PodPermits:
         if standing.state == Code.GRANTED:
             if before != Code.GRANTED:
                 self._on_news(asker.pod.key)
-            if not is_gated and not asker.pod.scheduled:
+            if asker.pod.node:
+                await self._limit_start(asker)
+            elif not is_gated:
                 await self._limit_hold(asker, standing.age_ms)
         elif standing.state == Code.LOST:
             asker.state, asker.is_ready, asker.due = Code.ABSENT, True, 0.0
@@ -262,16 +288,48 @@ class PodPermits:
         """Give the permits of a pod back if it has not been scheduled in time."""
         what, timeout_ms = asker.request.what, asker.wanted.schedule_timeout_ms
         if age_ms >= timeout_ms:
-            await self._store.run(parked.cancel(asker.request, "unscheduled"))
-            asker.state, asker.due = TAKEN, inf
-            message = f"was not scheduled within {about(timeout_ms)}: {what} went to others; it queues when it starts"
-            await self._report(asker, "PermitsReturned", message)
+            await self._give_back(asker, f"was not scheduled within {about(timeout_ms)}")
             return
         next_ms = timeout_ms if age_ms >= UNSCHEDULED else min(UNSCHEDULED, timeout_ms)
         asker.due = min(asker.due, self._now() + (next_ms - age_ms) / SECOND)
         if age_ms >= UNSCHEDULED:
             message = f"holds {what} and is not scheduled: after {about(timeout_ms)} the permits go to others"
             await self._report(asker, "NotScheduled", message)
+
+    async def _limit_start(self, asker: _Asker) -> None:
+        """Give the permits of a scheduled pod back if its node is not ready, or does not begin to start it in time."""
+        pod, timeout_ms = asker.pod, asker.wanted.start_timeout_ms
+        asker.bound_at = asker.bound_at or self._now()
+        if pod.node in self._nodes:
+            await self._give_back(asker, f"is on node {pod.node}, which is not ready")
+        elif pod.containers.has_sandbox or asker.has_pulled:
+            return
+        elif self._now() < (deadline := asker.bound_at + timeout_ms / SECOND):
+            asker.due = min(asker.due, deadline)
+        elif await self._has_pulled(pod):
+            asker.has_pulled = True
+        else:
+            await self._give_back(
+                asker,
+                f"has no container on node {pod.node} after {about(timeout_ms)} ({Annotation.START_TIMEOUT}), "
+                "perhaps for want of a volume or a network",
+            )
+
+    async def _has_pulled(self, pod: Pod) -> bool:
+        """Tell if the kubelet has begun to pull an image. During the first pull, it does not update the status."""
+        scope = Scope("Event", pod.key.namespace, fields=f"involvedObject.uid={pod.uid},reason=Pulling")
+        try:
+            reasons, _ = await self._api.snapshot(scope, lambda event: event.get("reason"))
+        except ApiError as error:
+            log.warning("%s: cannot read its Events: %s", pod.key, error)
+            return False
+        return "Pulling" in reasons
+
+    async def _give_back(self, asker: _Asker, cause: str) -> None:
+        await self._store.run(parked.cancel(asker.request, "unscheduled"))
+        asker.state, asker.due = TAKEN, inf
+        message = f"{cause}: {asker.request.what} went to others; it queues when it starts"
+        await self._report(asker, "PermitsReturned", message)
 
     async def _report(self, asker: _Asker, reason: str, message: str) -> None:
         if message not in asker.reported:

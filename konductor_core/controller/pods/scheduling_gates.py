@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import View
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
@@ -63,7 +64,16 @@ class _WaitingPod:
 class SchedulingGates:
     """Removes the scheduling gates. `note` must be called with every snapshot of an object."""
 
-    def __init__(self, view: View, api: KubernetesClient, store: Store, notices: Notices, waited: Histogram) -> None:
+    def __init__(
+        self,
+        view: View,
+        api: KubernetesClient,
+        store: Store,
+        notices: Notices,
+        waited: Histogram,
+        *,
+        nodes: UnreadyNodes,
+    ) -> None:
         self._view = view
         self._api = api
         self._store = store
@@ -72,7 +82,7 @@ class SchedulingGates:
         self._queue: WorkQueue[ObjectRef] = WorkQueue(
             self._work, workers=8, spacing=0.02, group=attrgetter("namespace"), outages=(Unavailable, ApiUnavailable)
         )
-        self.permits = PodPermits(view, store, notices, self._queue.add)
+        self.permits = PodPermits(view, api, store, notices, self._queue.add, nodes=nodes)
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
         self._phases: dict[ObjectRef, tuple[str, int | None]] = {}
         for key, pod in view.pods.items.items():

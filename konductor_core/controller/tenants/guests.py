@@ -3,12 +3,15 @@
 The annotation `konductor.io/guests` of a host's Secret lists who has access. Guests cannot write it, and it outlasts
 Redis and the controller. Taking a name off it ends that access; adding one grants none. The functions are told who is
 still invited, and grant nothing new to the others.
+
+Guests of a deleted host keep their access for as long as its leases wait for a successor, so that they can renew.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -19,6 +22,7 @@ from konductor_core.flows import guests, upkeep
 from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import CONNECTION_SECRET, GUESTS
+from konductor_core.values.durations import MEMORY_TTL, SECOND
 from konductor_core.values.guests import SHARED_WITH, unlisted
 from konductor_core.values.identity import ObjectRef
 
@@ -79,6 +83,8 @@ class Guests:
         """The namespaces that are shared, or whose Secret lists guests."""
         self._granted: dict[str, frozenset[str]] = {}
         """The guests of each host as the controller has last listed them."""
+        self._deleted: dict[str, tuple[frozenset[str], float]] = {}
+        """The guests of each host that was just deleted, and until when they have access."""
         self._noted: set[str] = set()
         """The guests whose hosts are noted in Redis."""
         self._reported: dict[str, list[str]] = {}
@@ -89,6 +95,10 @@ class Guests:
     def hosts_of(self, guest: str) -> frozenset[str]:
         """Return the namespaces that a guest has access to. One that is over its quota is closed to guests, too."""
         return frozenset(host for host in self._hosts if guest in self._guests_of(host) and host not in self._disabled)
+
+    async def had_guests(self, host: str) -> bool:
+        """Tell if a deleted namespace was shared. Raises `Unavailable`."""
+        return host in self._deleted or await self._store.run(guests.is_shared(host))
 
     def note(self, host: str, access: Access | None) -> None:
         """Take over what a namespace's Secret lists; None if the controller has no Secret there."""
@@ -118,6 +128,9 @@ class Guests:
                     await self._wanted.wait()
 
     def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
+        if before and before.guests and (after is None or after.uid != before.uid):
+            self._deleted[name] = before.guests, time.monotonic() + MEMORY_TTL / SECOND
+            self._wanted.set()
         if (before and before.shared_with) != (after and after.shared_with) and (
             name in self._hosts or (after and after.shared_with)
         ):
@@ -131,11 +144,13 @@ class Guests:
     def _guests_of(self, host: str) -> frozenset[str]:
         """Return who is invited, and who is not any more but may still hold something."""
         listed = self._secrets[host].guests if host in self._secrets else frozenset()
-        return self._invited(host) | (listed & self._granted.get(host, frozenset()))
+        former = self._deleted[host][0] if host in self._deleted else frozenset()
+        return self._invited(host) | former | (listed & self._granted.get(host, frozenset()))
 
     async def _check(self) -> bool:
         """Bring Redis and the Secrets in line with the invitations. Return False while former guests have access."""
-        self._hosts &= self._view.namespaces.items.keys()
+        self._deleted = {host: entry for host, entry in self._deleted.items() if time.monotonic() < entry[1]}
+        self._hosts &= self._view.namespaces.items.keys() | self._deleted.keys()
         hosts = sorted(self._hosts)
         for host in hosts:
             await self._store.run(guests.note_guests(host, self._invited(host)))
@@ -147,7 +162,7 @@ class Guests:
                 await self._report(host)
         if not self._wanted.is_set():
             self._hosts = {host for host in self._hosts if self._guests_of(host)}
-        return all(self._guests_of(host) == self._invited(host) for host in hosts)
+        return not self._deleted and all(self._guests_of(host) == self._invited(host) for host in hosts)
 
     async def _grant(self) -> None:
         """Give each Redis user exactly the hosts that it should have, on every server."""

@@ -6,7 +6,7 @@ touched.
 
 The annotation `konductor.io/rotate-password` of a Secret asks for a new password. Passwords are never taken from pods
 that run: the former one stays valid for a while, also where a Secret was lost. A namespace that was deleted leaves
-neither user nor objects to a later one of its name.
+neither user nor objects to a later one of its name, only the leases of its guests.
 """
 
 from __future__ import annotations
@@ -124,7 +124,8 @@ class ConnectionSecrets:
         *,
         tls: RedisTls,
         guests: Guests,
-        clear: Callable[[str], Awaitable[None]],
+        clear: Callable[..., Awaitable[None]],
+        await_move: Callable[[str], Awaitable[None]],
         notices: Notices,
         settings: Settings,
         tenancy: Literal["isolated", "shared"],
@@ -138,6 +139,7 @@ class ConnectionSecrets:
         self._tls = tls
         self._guests = guests
         self._clear = clear
+        self._await_move = await_move
         self._notices = notices
         self._settings = settings
         self._isolated = tenancy == "isolated"
@@ -250,7 +252,11 @@ class ConnectionSecrets:
         return min(SECRETS_INTERVAL, max(0.0, left) + END_MARGIN)
 
     async def _forget(self, namespace: str) -> None:
-        """Delete the user and the objects of a deleted namespace. One of the same name may exist already."""
+        """Delete the user and the objects of a deleted namespace. One of the same name may exist already.
+
+        If it was shared, its guests keep their leases as they do when a custom resource is replaced.
+        """
+        was_shared = await self._guests.had_guests(namespace)
         if self._isolated:
             await self._users.delete(namespace)
         self._logins.pop(namespace, None)
@@ -262,7 +268,7 @@ class ConnectionSecrets:
             with suppress(Owned):  # by a new resource
                 await self._store.delete(key, epoch.owner if epoch else "")
         with suppress(NoRights):
-            await self._clear(namespace)
+            await self._clear(namespace, keep_leases=was_shared)
 
     async def _repair(self, namespace: str, uid: str) -> None:
         """Create a namespace's user and Secret, or restore their content."""
@@ -290,6 +296,8 @@ class ConnectionSecrets:
         if noted.get(CLEAR) in TRUE:
             await self._clear(namespace)
             log.warning("%s: deleted all of its data in Redis, as the annotation %s demands", key, CLEAR)
+        if _servers_in(present) != _servers_in(wanted):
+            await self._await_move(namespace)
         if present != wanted or any(noted.get(name) != text for name, text in notes.items()):
             removed: dict[str, str | None] = dict.fromkeys(present.keys() - wanted.keys())
             data = {**removed, **_encoded(wanted)}
@@ -397,6 +405,14 @@ def _encoded(content: Mapping[str, str]) -> dict[str, str]:
 
 def _annotations(secret: Mapping[str, Any]) -> Mapping[str, str]:
     return secret["metadata"].get("annotations") or {}
+
+
+def _servers_in(content: Mapping[str, str]) -> object:
+    """Return the addresses in the URL of a Secret, or None if it has no valid one."""
+    try:
+        return parse_redis_url(content.get(URL_KEY, "")).hosts
+    except InvalidInput:
+        return None
 
 
 def _login_in(secret: Mapping[str, Any] | None, namespace: str) -> _Login | None:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 __all__ = ["RULES", "configuration", "connect"]
 
 RULES: Final = (
-    rules("list watch", *SPECS, "Namespace", "Pod", "Job", "Deployment", "Secret")
+    rules("list watch", *SPECS, "Namespace", "Node", "Pod", "Job", "Deployment", "Secret")
     | rules("get create patch delete", *SPECS)
     | rules("patch", *SPECS, "Pod", part="status")
     | rules("get patch delete", "Pod")

@@ -7,28 +7,25 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from konductor_core.pods.annotations import KEEPER
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
-__all__ = ["Containers"]
+__all__ = ["Containers", "may_restart"]
 
-FAILURES: Final = frozenset(
-    {
-        *("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "ImageInspectError"),
-        *("RegistryUnavailable", "SignatureValidationFailed"),
-        *("CreateContainerConfigError", "CreateContainerError", "RunContainerError", "CrashLoopBackOff"),
-    }
-)
-"""Reasons of a waiting container for which the kubelet tries again and again. A pull that takes long is none."""
+UNDER_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+"""Reasons of a waiting container for which the kubelet is at work, as in a slow pull. Any other one is a failure."""
 LONGEST_MESSAGE: Final = 200
+_SANDBOX: Final = "PodReadyToStartContainers"
 
 
 class Containers(NamedTuple):
     """The app is the pod's own containers, without its init containers.
 
-    Until the app `has_started`, `stuck` is the container that fails to start, if one does, and `reason` says why.
+    The pod `has_sandbox` once its volumes and its network are set up. Until every container of the app `has_started`,
+    `stuck` is the container that fails to start, if one does, and `reason` says why.
     """
 
     is_initialized: bool = False
+    has_sandbox: bool = False
     has_started: bool = False
     app_runs: bool = False
     keeper_runs: bool = False
@@ -39,20 +36,43 @@ class Containers(NamedTuple):
     def of(cls, status: Mapping[str, Any]) -> Containers:
         """Return the state in the status of a pod."""
         init, own = (status.get(key) or () for key in ("initContainerStatuses", "containerStatuses"))
-        conditions = {each.get("type"): each.get("status") for each in status.get("conditions") or ()}
-        has_started = any(_runs(each) or "terminated" in _state(each) or each.get("restartCount") for each in own)
-        found = cls(
-            is_initialized=has_started or status.get("phase") == "Running" or conditions.get("Initialized") == "True",
-            has_started=has_started,
+        conditions = {condition.get("type"): condition.get("status") for condition in status.get("conditions") or ()}
+        unstarted = [container for container in own if not _has_started(container)]
+        has_begun = len(unstarted) < len(own)
+        is_initialized = has_begun or status.get("phase") == "Running" or conditions.get("Initialized") == "True"
+        containers = cls(
+            is_initialized=is_initialized,
+            has_sandbox=has_begun or any(map(_has_started, init)) or conditions.get(_SANDBOX) == "True",
+            has_started=has_begun and not unstarted,
             app_runs=any(map(_runs, own)),
-            keeper_runs=any(each.get("name") == KEEPER and _runs(each) for each in init),
+            keeper_runs=any(container.get("name") == KEEPER and _runs(container) for container in init),
         )
-        for each in () if has_started else (*init, *own):
-            waiting = _state(each).get("waiting") or {}
-            if waiting.get("reason") in FAILURES:
+        for container in unstarted if has_begun else (*init, *own):
+            waiting = _state(container).get("waiting") or {}
+            if waiting.get("reason", "") not in UNDER_WAY:
                 why = ": ".join(filter(None, (waiting["reason"], waiting.get("message", "")[:LONGEST_MESSAGE])))
-                return found._replace(stuck=each["name"], reason=f"container {each['name']}: {why}")
-        return found
+                return containers._replace(stuck=container["name"], reason=f"container {container['name']}: {why}")
+        return containers
+
+
+def may_restart(spec: Mapping[str, Any]) -> bool:
+    """Tell if the kubelet may start a container of a pod's app again, by the pod's policy or by the container's own."""
+    policy = spec.get("restartPolicy", "Always")
+    containers: Sequence[Mapping[str, Any]] = spec.get("containers") or [{}]
+    return any(
+        (container.get("restartPolicy") or policy) != "Never" or container.get("restartPolicyRules")
+        for container in containers
+    )
+
+
+def _has_started(container: Mapping[str, Any]) -> bool:
+    """Tell if the program of a container has ever run. One that the runtime cannot execute has not."""
+    state = _state(container)
+    if "waiting" in state and (last := (container.get("lastState") or {}).get("terminated")):
+        return bool(last.get("reason") != "StartError")
+    if (state.get("terminated") or {}).get("reason") == "StartError":
+        return False
+    return _runs(container) or "terminated" in state or bool(container.get("restartCount"))
 
 
 def _state(container: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeVar
 
 from konductor_core.check.commands import unseen
-from konductor_core.controller.watches.containers import Containers
+from konductor_core.controller.watches.containers import Containers, may_restart
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
 from konductor_core.models import SPECS
@@ -99,8 +99,8 @@ class Resource:
 class Pod:
     """The parts of a pod that the controller uses, with Konductor's annotations only.
 
-    It is an `attempt` if it arrives somewhere. `gates` are its scheduling gates, and it is `scheduled` once
-    it has a node. `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
+    It is an `attempt` if it arrives somewhere. `gates` are its scheduling gates, and `node` is empty until it
+    is scheduled. `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
     other. `labelled` is true if the webhook has changed the pod, and false if a release before the label has.
     """
 
@@ -117,7 +117,7 @@ class Pod:
     gates: tuple[str, ...]
     connected_ms: int = 0
     created_ms: int = 0
-    scheduled: bool = False
+    node: str = ""
     labelled: bool = True
     can_fail: bool = False
     restarts: bool = False
@@ -156,10 +156,10 @@ class Pod:
             gates=tuple(gate["name"] for gate in spec.get("schedulingGates") or []),
             connected_ms=created_ms if _is_connected(spec) else 0,
             created_ms=created_ms,
-            scheduled=bool(spec.get("nodeName")),
+            node=spec.get("nodeName") or "",
             labelled=COORDINATED_LABEL in (metadata.get("labels") or {}),
             can_fail=spec.get("restartPolicy", "Always") != "Always",
-            restarts=spec.get("restartPolicy", "Always") != "Never",
+            restarts=may_restart(spec),
             containers=Containers.of(body.get("status") or {}),
             attempt=Attempt.of(body),
             failed_wait=_failed_wait(body),

@@ -116,7 +116,7 @@ class AsyncHandle:
 
     async def reset(self) -> str:
         """Start a new epoch, in which nothing is held or has arrived, and return it. Raises `NotFound`."""
-        return await self._run(lambda keys: flows.objects.reset(keys, self._caller.signature()))
+        return await self._run(lambda keys: flows.objects.reset(keys, self._caller.signature(self._keys.namespace)))
 
     async def delete(self, owner: str = "cli") -> bool:
         """Delete the object; return False if it did not exist. Raises `Owned` if a custom resource owns it."""

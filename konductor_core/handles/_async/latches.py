@@ -161,7 +161,7 @@ class AsyncBarrier(AsyncHandle):
 
         `timeout` counts from now, and is by default that of the spec. It also extends a barrier that still waits.
         """
-        limit, by = timeout_ms(timeout), self._caller.signature()
+        limit, by = timeout_ms(timeout), self._caller.signature(self._keys.namespace)
         return await self._run(lambda keys: flows.failing.reopen(keys, limit, by))
 
     async def status(self) -> BarrierStatus:
@@ -273,7 +273,7 @@ class AsyncWaitGroup(AsyncHandle):
 
     async def reopen(self) -> Transition:
         """Let a failed wait group wait again, with its members. Raises `NotFound`."""
-        by = self._caller.signature()
+        by = self._caller.signature(self._keys.namespace)
         return await self._run(lambda keys: flows.failing.reopen(keys, None, by))
 
     async def status(self) -> WaitGroupStatus:

@@ -117,7 +117,7 @@ class Handle:
 
     def reset(self) -> str:
         """Start a new epoch, in which nothing is held or has arrived, and return it. Raises `NotFound`."""
-        return self._run(lambda keys: flows.objects.reset(keys, self._caller.signature()))
+        return self._run(lambda keys: flows.objects.reset(keys, self._caller.signature(self._keys.namespace)))
 
     def delete(self, owner: str = "cli") -> bool:
         """Delete the object; return False if it did not exist. Raises `Owned` if a custom resource owns it."""

@@ -162,7 +162,7 @@ class Barrier(Handle):
 
         `timeout` counts from now, and is by default that of the spec. It also extends a barrier that still waits.
         """
-        limit, by = timeout_ms(timeout), self._caller.signature()
+        limit, by = timeout_ms(timeout), self._caller.signature(self._keys.namespace)
         return self._run(lambda keys: flows.failing.reopen(keys, limit, by))
 
     def status(self) -> BarrierStatus:
@@ -274,7 +274,7 @@ class WaitGroup(Handle):
 
     def reopen(self) -> Transition:
         """Let a failed wait group wait again, with its members. Raises `NotFound`."""
-        by = self._caller.signature()
+        by = self._caller.signature(self._keys.namespace)
         return self._run(lambda keys: flows.failing.reopen(keys, None, by))
 
     def status(self) -> WaitGroupStatus:

@@ -177,7 +177,7 @@ class PermitHandle(Handle):
 
         The object's history names this caller: its pod, or its user and host.
         """
-        by = self._caller.signature()
+        by = self._caller.signature(self._keys.namespace)
         flow = partial(flows.permits.release, holder=check_holder(holder), event="force-released", detail=by)
         return self._run(flow)
 

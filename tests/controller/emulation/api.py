@@ -23,6 +23,7 @@ __all__ = ["Api", "resource_of"]
 PODS: Final = kmock.resource("", "v1", "pods")
 NAMESPACES: Final = kmock.resource("", "v1", "the-namespaces")
 """Under another name, since kmock takes `namespaces` in a path for the beginning of one."""
+NODES: Final = kmock.resource("", "v1", "nodes")
 EVENTS: Final = kmock.resource("", "v1", "events")
 SECRETS: Final = kmock.resource("", "v1", "secrets")
 CONFIG_MAPS: Final = kmock.resource("", "v1", "configmaps")
@@ -63,6 +64,7 @@ class Api(kmock.KubernetesEmulator):
             (PODS, "Pod", True),
             (NAMESPACES, "Namespace", False),
             (kmock.resource("", "v1", "namespaces"), "Namespace", False),
+            (NODES, "Node", False),
             (EVENTS, "Event", True),
             (SECRETS, "Secret", True),
             (CONFIG_MAPS, "ConfigMap", True),
@@ -270,12 +272,14 @@ class Api(kmock.KubernetesEmulator):
 
 
 def selects(request: kmock.Request, body: Any) -> bool:
-    """Tell if an object has the field and the label that a list or a watch selects, whatever the label's value."""
-    label, metadata = request.params.get("labelSelector", ""), body["metadata"]
-    path, _, wanted = request.params.get("fieldSelector", "").partition("=")
-    field = reduce(lambda part, name: part.get(name, {}), path.split("."), body) if path else ""
-    is_labelled = label.removeprefix("!") in (metadata.get("labels") or {})
-    return field == wanted and (not label or is_labelled != label.startswith("!"))
+    """Tell if an object has the fields and the label that a list or a watch selects."""
+    name, equals, value = request.params.get("labelSelector", "").partition("=")
+    labels = body["metadata"].get("labels") or {}
+    is_labelled = labels.get(name) == value if equals else name.removeprefix("!") in labels
+    fields = (term.split("=") for term in request.params.get("fieldSelector", "").split(",") if term)
+    return (not name or is_labelled != name.startswith("!")) and all(
+        reduce(lambda part, step: part.get(step, {}), path.split("."), body) == wanted for path, wanted in fields
+    )
 
 
 def resource_is_ours(request: kmock.Request) -> bool:

@@ -114,6 +114,55 @@ async def test_pods_and_jobs_that_were_deleted_while_no_controller_ran_count(any
             assert (controller.ledger.pods.items, controller.ledger.jobs, controller.ledger.places) == ({}, {}, {})
 
 
+def deletion(kind, name):
+    return Request("r", kind, "DELETE", "etl", "", "", {}, {"metadata": {"name": name}})
+
+
+@pytest.mark.parametrize(
+    "template, completions, is_written",
+    [
+        ({"metadata": {"annotations": {"konductor.io/acquire-mutex": "m"}}}, 1, False),
+        ({"metadata": {"annotations": {"konductor.io/arrive-barrier": "b"}}}, 0, False),
+        ({"metadata": {"annotations": {"konductor.io/arrive-barrier": "b"}}}, 1, True),
+        ({"spec": {"containers": [{"command": ["koncli", "waitgroup", "done", "g"]}]}}, 1, True),
+    ],
+)
+async def test_only_a_job_that_owes_an_arrival_gets_a_tombstone(any_server, template, completions, is_written):
+    status = {"conditions": [{"type": "Complete", "status": "True"}]}
+    async with (
+        Stage(any_server.url) as stage,
+        Cluster(Configuration(host=stage.api_url), "konductor-system") as cluster,
+    ):
+        await stage.api.add(NAMESPACES, "konductor-system")
+        await stage.api.add(JOBS, "j", "etl", spec={"completions": completions, "template": template}, status=status)
+        await Deletions(cluster).record(deletion(("batch", "Job"), "j"))
+        assert len(tombstones(stage)) == is_written
+
+
+async def test_tombstones_have_a_limit_and_do_not_wait_for_a_suspended_job(any_server, monkeypatch):
+    monkeypatch.setattr("konductor_core.controller.pods.arrivals.ledger.INTERVAL", 0.1)
+    monkeypatch.setattr("konductor_core.work.tombstones.LIMIT", 2)
+    async with (
+        Stage(any_server.url) as stage,
+        Cluster(Configuration(host=stage.api_url), "konductor-system") as cluster,
+    ):
+        await stage.api.add(NAMESPACES, "konductor-system")
+        await stage.api.apply(B, "b", {"expected": 3})
+        job = await Job(stage, "j", 3, indexed=True, arrive_barrier="b").create()
+        replicas, warnings = [Deletions(cluster), Deletions(cluster)], []
+        for index, name in enumerate(job.running.values()):
+            await pods.end(stage, name, "Failed")
+            warnings += await replicas[index // 2].record(deletion(("", "Pod"), name))
+            await pods.delete(stage, name)
+        await stage.api._send("PATCH", "/apis/batch/v1/namespaces/etl/jobs/j", {"spec": {"suspend": True}})
+        assert len(tombstones(stage)) == 2
+        assert ["limit of 2 tombstones" in warning for warning in warnings] == [True]
+        async with stage.controller():
+            await eventually(lambda: told(stage, "konductor-connection", "TooManyTombstones"), "it is reported")
+            monkeypatch.setattr("konductor_core.controller.pods.arrivals.ledger.KEPT", 0)
+            await eventually(lambda: not tombstones(stage), "the tombstones are deleted")
+
+
 async def test_a_suspended_gang_is_withdrawn(any_server):
     async with Stage(any_server.url) as stage, stage.controller():
         await defined(stage, expected=2)

@@ -165,7 +165,7 @@ async def test_a_guest_that_loses_its_lease_is_stopped(any_server):
         await relying(stage, "p")
         await until_shown(stage, "@etl/p")
         await stage.konductor.in_namespace("warehouse").semaphore("s").force_release("@etl/p")
-        assert "lost its lease of semaphore/s" in await told(stage)
+        assert "lost its lease of warehouse/semaphore/s" in await told(stage)
         await eventually(lambda: not exists(stage), "it is deleted")
 
 

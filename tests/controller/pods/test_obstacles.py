@@ -71,8 +71,8 @@ async def test_a_pod_that_cannot_start_is_deleted_once_others_need_its_permits(s
     async with Stage(server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(3)
         await holder(stage, "pulling", waiting("PodInitializing"))
-        await holder(stage, "working", waiting("ErrImagePull"), {"name": "main", "state": {"running": {}}})
-        await holder(stage, "typo", waiting("ErrImagePull"))
+        await holder(stage, "working", {"name": "app", "state": {"running": {}}})
+        await holder(stage, "typo", {"name": "helper", "state": {"running": {}}}, waiting("ErrImagePull"))
         await explained(stage, "typo", "cannot start")
         await asyncio.sleep(1.5)
         assert exists(stage, "typo"), "nobody needs the permit"

@@ -3,8 +3,9 @@
 import pytest
 import redis
 
-from konductor_core import Konductor, NotShared
+from konductor_core import Konductor, NotShared, WouldBlock
 from konductor_core.flows import guests
+from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import NAMESPACES, SECRETS
@@ -157,13 +158,36 @@ async def test_the_owner_of_a_secret_cannot_invite(guarded):
         assert not reaches(team_b, "etl")
 
 
-async def test_access_ends_with_the_shared_namespace(guarded):
+async def test_access_ends_with_the_shared_namespace(guarded, monkeypatch):
+    monkeypatch.setattr("konductor_core.controller.tenants.guests.MEMORY_TTL", 0)
     async with Stage(guarded.url) as stage, stage.controller():
         await warehouse(stage)
         url, _ = await invited(stage)
         await stage.api.remove(Kind.SEMAPHORE, "s", "warehouse")
         await stage.api._send("DELETE", "/api/v1/namespaces/warehouse", None)
         await eventually(lambda: not reaches(url), "the access has ended")
+
+
+@pytest.mark.parametrize("key", ["", "k"])
+async def test_a_shared_namespace_that_is_made_anew_keeps_the_leases_of_its_guests(guarded, key):
+    spec, keys = {"permits": 1, "keyed": bool(key)}, ObjectKeys("warehouse", Kind.SEMAPHORE, "s", key)
+    async with Stage(guarded.url) as stage, stage.controller():
+        await warehouse(stage, **spec)
+        url, _ = await invited(stage)
+        await guest(stage, "etl", keys=keys)
+        with guarded.client() as admin, Konductor(url, namespace="warehouse") as k:
+            semaphore = k.semaphore("s", key=key or None)
+            admin.set("konductor:{warehouse}:junk", "of the former owner")
+            await stage.api.remove(Kind.SEMAPHORE, "s", "warehouse")
+            await stage.api._send("DELETE", "/api/v1/namespaces/warehouse", None)
+            await eventually(lambda: not admin.exists("konductor:{warehouse}:junk"), "its data is deleted")
+            token = semaphore.renew("@etl/p").token
+            await stage.api.add(NAMESPACES, "warehouse", metadata={"annotations": {"konductor.io/shared-with": "etl"}})
+            await stage.api.apply(Kind.SEMAPHORE, "s", spec, namespace="warehouse")
+            await eventually(lambda: "epoch" in stage.api.status(Kind.SEMAPHORE, "s", "warehouse"), "it is back")
+            with pytest.raises(WouldBlock):
+                semaphore.acquire(holder="@etl/other", timeout=0)
+            assert semaphore.renew("@etl/p").token == token
 
 
 async def test_a_new_password_keeps_the_access(guarded):

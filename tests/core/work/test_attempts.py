@@ -224,4 +224,4 @@ def test_a_tombstone_has_no_field_that_format_3_refuses():
 
 def test_a_tombstone_that_cannot_be_read_can_still_be_deleted():
     body = {"metadata": {"namespace": "system", "name": "t", "uid": "u"}, "data": {"pod": "{}"}}
-    assert Tombstone.of(body) == (("ConfigMap", "system", "t", ""), "u", None)
+    assert Tombstone.of(body) == (("ConfigMap", "system", "t", ""), "u", None, 1)

@@ -25,7 +25,7 @@ _CONFIGURATIONS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConf
 READ_RULES: Final = (
     rules("get", "Pod", "Job", "CronJob", "Namespace", *SPECS)
     | rules("list", "Job", "LimitRange", "ResourceQuota")
-    | rules("create", "ConfigMap")
+    | rules("create list", "ConfigMap")
 )
 """Permissions that RBAC must always grant. The ConfigMaps are tombstones, in its own namespace."""
 
@@ -93,6 +93,12 @@ class Cluster:
                 break
             else:
                 raise ApiError(f"{configuration.id} changes faster than it can be updated: find out what writes it")
+
+    async def is_published(self, bundle: bytes) -> bool:
+        """Tell if each webhook of the configurations that exist has these certificate authorities."""
+        documents = [await self.api.get(ObjectRef(kind, "", WEBHOOK)) or {} for kind in _CONFIGURATIONS]
+        bundles = {hook["clientConfig"].get("caBundle") for each in documents for hook in each.get("webhooks") or ()}
+        return bundles <= {base64.b64encode(bundle).decode()}
 
     async def _publish(self, configuration: ObjectRef, encoded: str) -> None:
         document = await self.api.get(configuration)

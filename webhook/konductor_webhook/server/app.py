@@ -168,8 +168,8 @@ class Server:
         return replace(self.defaults, limits=await self.limits.of(request.namespace))
 
     async def _validate(self, request: Request) -> Verdict:
-        if self.deletions is not None:
-            await self.deletions.record(request)
+        if self.deletions is not None and (warnings := await self.deletions.record(request)):
+            return Verdict(warnings=warnings)
         verdict = validate(request, await self._defaults_in(request))
         if self.objects is not None and verdict.refusal is None and request.kind in TEMPLATES:
             return await self._with_references(self.objects, request, verdict)

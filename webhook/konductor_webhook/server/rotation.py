@@ -7,8 +7,9 @@ import logging
 import os
 import ssl
 import tempfile
+from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -28,6 +29,9 @@ __all__ = ["Certificate", "Files", "Shared", "Source", "keep_loaded"]
 
 log = logging.getLogger(__name__)
 
+LOOK_INTERVAL: Final = 2.0
+"""Seconds between two looks at the CA bundles, which a tool removes when it replaces the configurations from git."""
+
 
 class Source(Protocol):
     """A source of certificates."""
@@ -36,8 +40,12 @@ class Source(Protocol):
         """Return the current certificate chain and key as PEM. Raises `ApiError`, `OSError` or `ValueError`."""
         ...
 
+    async def pause(self, seconds: float) -> None:
+        """Wait until `pair` should be called again, for about `seconds` at most."""
+        await asyncio.sleep(seconds)
 
-class Files:
+
+class Files(Source):
     """`tls.crt` and `tls.key` in a directory, such as a mounted Secret of cert-manager."""
 
     def __init__(self, directory: Path) -> None:
@@ -48,7 +56,7 @@ class Files:
         return (self._directory / "tls.crt").read_bytes(), (self._directory / "tls.key").read_bytes()
 
 
-class Shared:
+class Shared(Source):
     """The Secret that all replicas share and renew. The API server trusts its authorities."""
 
     def __init__(
@@ -60,13 +68,25 @@ class Shared:
     ) -> None:
         self._cluster = cluster
         self._secret = CertificateSecret(cluster.api, cluster.secret, names, lifetimes, clock)
+        self._bundle = b""
 
     async def pair(self) -> tuple[bytes, bytes]:
         """Renew the certificate if it is due, publish its authorities, and return the chain and key."""
         material = await self._secret.current()
+        self._bundle = material.bundle
         await self._cluster.publish(material.bundle)
         data = material.to_secret()
         return data["tls.crt"], data["tls.key"]
+
+    async def pause(self, seconds: float) -> None:
+        """Wait for `seconds`, or until a configuration has other authorities than those that were published last."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while True:
+                    await asyncio.sleep(LOOK_INTERVAL)
+                    with suppress(ApiError):
+                        if not await self._cluster.is_published(self._bundle):
+                            return
 
 
 class Certificate:
@@ -121,4 +141,4 @@ async def keep_loaded(certificate: Certificate, source: Source, interval_s: floa
         except (ApiError, OSError, ValueError) as error:
             log.warning("the certificate could not be checked: %s", error)
         certificate.looked_at = clock()
-        await asyncio.sleep(interval_s if certificate.loaded.is_set() else min(interval_s, 1.0))
+        await source.pause(interval_s if certificate.loaded.is_set() else min(interval_s, 1.0))

@@ -12,6 +12,9 @@ local function prolong(leases)
     local lease = redis.pcall('HMGET', object .. ':lease:' .. holder, 'token', 'claim')
     if lease[1] and not lease[2] then
       redis.pcall('ZADD', leases, limit, holder)
+      if redis.pcall('HEXISTS', object .. ':spare:' .. holder, 'ends') == 1 then
+        redis.pcall('HSET', object .. ':spare:' .. holder, 'ends', limit)
+      end
     end
   end
 end

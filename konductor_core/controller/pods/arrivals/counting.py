@@ -16,9 +16,10 @@ from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
 from konductor_core.explain.graph import failures
 from konductor_core.flows import barriers, upkeep
 from konductor_core.kube_client import ApiError, ApiUnavailable
-from konductor_core.pods.annotations import ARRIVES
-from konductor_core.values.identity import Kind
+from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.participants import Participant
+from konductor_core.work import tombstones
 from konductor_core.work.outcomes import replaceable_until
 from konductor_core.work.roster import Times, roster
 
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
     from konductor_core.controller.pods.arrivals.epochs import Start
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
-    from konductor_core.values.identity import ObjectRef
     from konductor_core.work.attempts import ArrivalTarget, Attempt
     from konductor_core.work.jobs import Job
     from konductor_core.work.participants import Entry
@@ -64,6 +64,7 @@ class Arrivals:
             group=attrgetter("namespace"),
             outages=(Unavailable, ApiUnavailable),
         )
+        self._crowded: set[str] = set()
         self._unreported: set[ObjectRef] = set()
         self._seen_epochs: dict[ObjectRef, str] = {}
         self._listed_at: dict[ObjectRef, float] = {}
@@ -93,13 +94,22 @@ class Arrivals:
                 while True:
                     await asyncio.sleep(memory.INTERVAL)
                     try:
+                        await self._report_crowded()
                         await ledger.clear_tombstones()
-                    except ApiError as error:
+                    except (ApiError, Unavailable) as error:
                         log.debug("cannot delete tombstones: %s", error)
         finally:
             ledger.changed, ledger.is_reported = lambda _: None, None
             for told in (self._settled, self._withdrawn, self._repeats, self._by_status):
                 told.clear()
+
+    async def _report_crowded(self) -> None:
+        """Write an Event in each namespace that has just reached its limit of tombstones."""
+        crowded = set(self._ledger.crowded())
+        for namespace in crowded - self._crowded:
+            about = ObjectRef("Secret", namespace, CONNECTION_SECRET)
+            await self._notices.tell(about, "", "TooManyTombstones", tombstones.limit_reached())
+        self._crowded = crowded
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Report again in a new epoch, and where failures may keep the object from opening."""

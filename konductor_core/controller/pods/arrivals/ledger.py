@@ -6,7 +6,7 @@ A replica knows a deleted object from its own watches, or from the tombstone tha
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -15,6 +15,7 @@ from konductor_core.controller.watches.view import Table
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import ARRIVES
 from konductor_core.values.identity import ObjectRef
+from konductor_core.work import tombstones
 from konductor_core.work.jobs import Job
 from konductor_core.work.tombstones import LABEL, Tombstone
 
@@ -81,10 +82,28 @@ class Ledger:
                 self._forget()
 
     async def clear_tombstones(self) -> None:
-        """Delete the tombstones of what was forgotten."""
-        for key, (_, uid, deleted) in tuple(self._tombstones.items.items()):
-            if deleted is not None and deleted.uid not in self.pods.items and deleted.uid not in self.jobs:
-                await self._api.delete(key, uid)
+        """Delete the tombstones that no later replica needs."""
+        now = asyncio.get_running_loop().time()
+        for key, tombstone in tuple(self._tombstones.items.items()):
+            if tombstone.deleted is not None and self._is_settled(tombstone.deleted.uid, now):
+                await self._api.delete(key, tombstone.uid)
+
+    def _is_settled(self, uid: str, now: float) -> bool:
+        """Tell if an object is forgotten, or is a pod whose outcome Redis has had for a while.
+
+        The Job of such a pod may stay active for good, as when it is suspended. Only this replica's memory lasts that
+        long, and the tombstone of a pod that its Job may take for a success although Konductor has stopped it.
+        """
+        if (pod := self.pods.items.get(uid)) is None or pod.is_template:
+            return pod is None and uid not in self.jobs
+        return self._gone.get(uid, now) + KEPT < now and not pod.lost_lease and not self._is_unreported(pod)
+
+    def crowded(self) -> list[str]:
+        """Return the namespaces that have reached their limit of tombstones."""
+        weights: Counter[str] = Counter()
+        for tombstone in self._tombstones.items.values():
+            weights[tombstone.deleted.namespace if tombstone.deleted else ""] += tombstone.weight
+        return [namespace for namespace, weight in weights.items() if namespace and weight >= tombstones.LIMIT]
 
     async def fetch_job(self, pod: Attempt) -> None:
         """Read the Job of a pod of an earlier release, unless it is known: its completions decide the arrival ID."""
@@ -209,4 +228,7 @@ class Ledger:
         job = self.jobs.get(pod.job_uid)
         if job is not None and ((job.is_active and not pod.has_succeeded) or (pod.lost_lease and not job.gone)):
             return True
+        return self._is_unreported(pod)
+
+    def _is_unreported(self, pod: Attempt) -> bool:
         return self.is_reported is not None and not all(self.is_reported(place) for place, _ in places_of(pod))

@@ -7,6 +7,7 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.pods.obstacles.refused_jobs import RefusedJobs
+from konductor_core.controller.pods.obstacles.stranded_pods import StrandedPods
 from konductor_core.controller.pods.obstacles.stuck_pods import StuckPods
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.observability.stalls import Stalls
+    from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import View
     from konductor_core.flows.obstacles import Obstacle
     from konductor_core.kube_client import KubernetesClient
@@ -35,9 +37,11 @@ REPEAT: Final = 25.0
 
 
 class Obstacles:
-    """Checks the namespaces in which pods cannot start or cannot be created."""
+    """Checks the namespaces in which pods cannot start, cannot be created, or have lost their node."""
 
-    def __init__(self, view: View, api: KubernetesClient, store: Store, notices: Notices, stalls: Stalls) -> None:
+    def __init__(
+        self, view: View, api: KubernetesClient, store: Store, notices: Notices, stalls: Stalls, *, nodes: UnreadyNodes
+    ) -> None:
         self._view = view
         self._store = store
         self._notices = notices
@@ -46,6 +50,7 @@ class Obstacles:
         )
         self._pods = StuckPods(view, api, store, notices, self._queue.add)
         self._jobs = RefusedJobs(api, stalls, self._queue.add)
+        self._stranded = StrandedPods(view, nodes, self._queue.add)
         self._published: dict[str, tuple[list[Obstacle], float]] = {}
 
     async def run(self) -> None:
@@ -58,6 +63,7 @@ class Obstacles:
 
     async def _work(self, namespace: str) -> float | None:
         found = [*await self._jobs.check(namespace), *await self._pods.check(namespace)]
+        found += self._stranded.check(namespace)
         before, due = self._published.get(namespace, ([], 0.0))
         if found != before or (found and due < time.monotonic()):
             await self._store.run(obstacles.publish(namespace, found))

@@ -1,0 +1,60 @@
+"""Pods on a node that is not ready. Kubernetes can neither stop nor observe them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from konductor_core.errors import InvalidInput
+from konductor_core.flows.obstacles import UNREADY, Obstacle
+from konductor_core.values.guests import holder_in
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from konductor_core.controller.watches.nodes import UnreadyNodes
+    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["StrandedPods"]
+
+
+class StrandedPods:
+    """Follows pods and nodes. `on_news` is called with each namespace in which `check` has a new result."""
+
+    def __init__(self, view: View, nodes: UnreadyNodes, on_news: Callable[[str], None]) -> None:
+        self._view = view
+        self._nodes = nodes
+        self._on_news = on_news
+        self._stranded: dict[ObjectRef, Pod] = {}
+        view.pods.listeners.append(self._pod_changed)
+        nodes.listeners.append(self._node_changed)
+
+    def check(self, namespace: str) -> list[Obstacle]:
+        """Return the pods of a namespace, and the guests that acquire there, as `explain` names them."""
+        return sorted(
+            Obstacle(name, f"{UNREADY}{pod.node}")
+            for pod in self._stranded.values()
+            if (name := _names(pod).get(namespace))
+        )
+
+    def _node_changed(self, name: str, *_: object) -> None:
+        for key, pod in self._view.pods.items.items():
+            if pod.node == name:
+                self._pod_changed(key, None, pod)
+
+    def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
+        known = self._stranded.pop(key, None)
+        if after is not None and after.node in self._nodes and not after.ended:
+            known = self._stranded[key] = after
+        for namespace in _names(known) if known else ():
+            self._on_news(namespace)
+
+
+def _names(pod: Pod) -> dict[str, str]:
+    """Return the name of a pod in each namespace where others may wait for it."""
+    home, name = pod.key.namespace, pod.key.name
+    with suppress(InvalidInput):
+        if host := pod.coordination.acquire_namespace:
+            return {home: name, host: holder_in(host, home, name)}
+    return {home: name}

@@ -1,0 +1,46 @@
+"""The nodes that are not ready. The status of a pod on such a node is the last one that its kubelet could report."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from konductor_core.controller.watches.reflector import Reflector
+from konductor_core.controller.watches.view import Table
+from konductor_core.kube_client import Scope
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from konductor_core.kube_client import KubernetesClient
+
+__all__ = ["UnreadyNodes"]
+
+
+class _Node(NamedTuple):
+    key: str
+    is_ready: bool
+
+    @classmethod
+    def of(cls, body: Mapping[str, Any]) -> _Node:
+        conditions = (body.get("status") or {}).get("conditions") or ()
+        is_ready = all(condition["status"] == "True" for condition in conditions if condition["type"] == "Ready")
+        return cls(body["metadata"]["name"], is_ready)
+
+
+class UnreadyNodes(Table[str, _Node]):
+    """Has the nodes by name while `run` runs."""
+
+    def __init__(self, api: KubernetesClient) -> None:
+        super().__init__()
+        self._api = api
+
+    def __contains__(self, name: str) -> bool:
+        return name in self.items
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        reflector = Reflector(self._api, Scope("Node"), self, _Node.of, keep=lambda node: not node.is_ready)
+        try:
+            await reflector.run()
+        finally:
+            reflector.forget()

@@ -1,0 +1,23 @@
+"""The controller's pulse in a namespace. The functions take its absence for an outage: see `lua/lib/grace.lua`."""
+
+from __future__ import annotations
+
+from konductor_core.flows.steps import Call, Command, Flow
+from konductor_core.storage import keys as layout
+from konductor_core.storage.functions import FUNCTIONS
+
+__all__ = ["note", "stop"]
+
+
+def note(namespace: str, moving_ms: int = 0) -> Flow[int]:
+    """Note that Redis can be reached, and return the ms that are left of a grace period.
+
+    For `moving_ms`, pods may still use a former address, and keep their leases without a renewal.
+    """
+    answer = yield Call(FUNCTIONS["pulse_note"], layout.pulse(namespace), (moving_ms,))
+    return int(answer.reply[2])
+
+
+def stop(namespace: str) -> Flow[None]:
+    """End the pulse, so that its absence means no outage."""
+    yield Command(("UNLINK", layout.pulse(namespace)))

@@ -1,0 +1,67 @@
+-- The grace period: after Redis was out of reach, pods renew their leases before others get the permits.
+-- Controllers note every few seconds that they reach Redis: the pulse. A lease's hash expires in any case, so each
+-- renewal by a pod leaves a spare copy.
+
+--@import names: lease_key, pulse_key, spare_key
+--@export keep_spare, prolong_for_grace, read_pulse, write_pulse
+
+local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
+local GRACE_PERIOD = 30000
+local LONGEST_OUTAGE = 86400000
+local FIELDS = {'token', 'permits', 'since', 'ttl', 'request', 'pod', 'uid', 'guestpod', 'guestuid', 'node'}
+
+-- Returns the end of the grace period, and until when pods may still use the address of another server; 0 for none.
+local function read_pulse()
+  local pulse = try('GET', pulse_key())
+  local at, grace, moving = string.match(type(pulse) == 'string' and pulse or '', '^(%d+) (%d+) (%d+)$')
+  if not at then
+    return 0, 0
+  end
+  return NOW - tonumber(at) > LONGEST_SILENCE and NOW + GRACE_PERIOD or tonumber(grace), tonumber(moving)
+end
+
+local function write_pulse(grace, moving)
+  call('SET', pulse_key(), text(NOW) .. ' ' .. text(grace) .. ' ' .. text(moving), 'PX', LONGEST_OUTAGE)
+end
+
+local function copy_lease(from, to, ...)
+  local values, fields = weigh(call('HMGET', from, unpack(FIELDS))), {...}
+  for i, field in ipairs(FIELDS) do
+    if values[i] then
+      fields[#fields + 1], fields[#fields + 2] = field, values[i]
+    end
+  end
+  call('HSET', to, unpack(fields))
+end
+
+-- Copies the hash of a lease that ends at `moment`.
+local function keep_spare(object, holder, moment)
+  if moment ~= math.huge then
+    local spare = spare_key(object, holder)
+    copy_lease(lease_key(object, holder), spare, 'ends', text(moment), 'prolonged', '0')
+    call('PEXPIREAT', spare, text(moment + LONGEST_OUTAGE))
+  end
+end
+
+-- Gives a lease that has reached its `expiry` the rest of the grace period; false if it must end. Between two renewals
+-- it gets one such period, so the lease of a dead pod also ends while no controller runs.
+local function prolong_for_grace(object, holder, expiry)
+  local spare = spare_key(object, holder)
+  local t = try('HMGET', spare, 'ends', 'prolonged', 'token')
+  if tonumber(t[1] or '') ~= score_of(expiry) or not t[3] then
+    return false -- there is no copy, or it is of an earlier lease
+  end
+  local grace, moving = read_pulse()
+  local moment = math.max(t[2] == '0' and grace or 0, moving)
+  if moment <= NOW then
+    return false
+  end
+  local twin, ends = lease_key(object, holder), text(moment)
+  call('UNLINK', twin) -- allowed at maxmemory, and so is what follows
+  copy_lease(spare, twin)
+  call('PEXPIREAT', twin, ends)
+  call('ZADD', object.leases, ends, holder)
+  call('HSET', spare, 'ends', ends, 'prolonged', '1')
+  object.ends, object.changed = false, true
+  return true
+end
