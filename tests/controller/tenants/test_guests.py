@@ -5,6 +5,7 @@ import redis
 
 from konductor_core import Konductor, NotShared, WouldBlock
 from konductor_core.flows import guests
+from konductor_core.storage import acl
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
@@ -171,7 +172,9 @@ async def test_access_ends_with_the_shared_namespace(guarded, monkeypatch):
 @pytest.mark.parametrize("key", ["", "k"])
 async def test_a_shared_namespace_that_is_made_anew_keeps_the_leases_of_its_guests(guarded, key):
     spec, keys = {"permits": 1, "keyed": bool(key)}, ObjectKeys("warehouse", Kind.SEMAPHORE, "s", key)
-    async with Stage(guarded.url) as stage, stage.controller():
+    with guarded.client() as admin:
+        admin.execute_command("ACL", "SETUSER", "controller", "on", ">secret", *acl.controller())
+    async with Stage(f"unix://controller:secret@{guarded.socket}") as stage, stage.controller():
         await warehouse(stage, **spec)
         url, _ = await invited(stage)
         await guest(stage, "etl", keys=keys)
