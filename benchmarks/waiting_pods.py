@@ -34,7 +34,7 @@ from benchmarks.figures import Line, at_most
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.controller.tenants.quotas import BASE as BASE_PART
 from konductor_core.controller.tenants.quotas import PRESSURE
-from konductor_core.drivers._sync.server import PROBE_INTERVAL
+from konductor_core.drivers.topology.pools import PROBE_INTERVAL
 from tests.controller.program import cpu_seconds, resident_mb
 from tests.deploy.rendering import BASE
 from tests.support.servers import Server, until

@@ -53,7 +53,7 @@ from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Namespace, View
 from konductor_core.controller.watches.watching import Watch, WatchEnded
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Unavailable
+from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.kube_client import ApiUnavailable, Scope
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.settings.redis_url import with_client_name
@@ -63,7 +63,7 @@ if TYPE_CHECKING:
     from kubernetes.aio.client import Configuration
 
     from konductor_core.controller.settings import ControllerSettings
-    from konductor_core.controller.watches.view import Resource
+    from konductor_core.controller.watches.view import Pod, Resource
     from konductor_core.models.objects import Status
 
 __all__ = ["Controller"]
@@ -148,9 +148,12 @@ class Controller:
         self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
         self.functions = FunctionLoader(self._redis, store, view)
         self._compose_tenants()
-        self.sweep = Sweep(view, api, store, self.faults, add=add, interval=settings.resync_ms / 1000)
+        self.sweep = Sweep(
+            view, api, store, self.faults, add=self.queue.add_routine, interval=settings.resync_ms / 1000
+        )
         self.leader = Leader(store, self._redis, self._work)
         view.resources.listeners.append(self._resource_changed)
+        view.pods.listeners.append(self._pod_changed)
 
     def _compose_tenants(self) -> None:
         settings, view, api, store, notices = self._settings, self.view, self.api, self.store, self._notices
@@ -219,6 +222,9 @@ class Controller:
     async def _work(self) -> None:
         """Run the parts that only the active replica has, until cancelled."""
         self.metrics.active.set(1)
+        for key, resource in self.view.resources.items.items():
+            if resource.is_in_use:  # its pods may have ended while no replica was active
+                self.queue.add(key)
         try:
             async with asyncio.TaskGroup() as tasks:
                 for part in (
@@ -277,8 +283,21 @@ class Controller:
 
     # ------------------------------------------------------------------------------------------------- callbacks
 
-    def _resource_changed(self, key: ObjectRef, _before: Resource | None, _after: Resource | None) -> None:
-        self.queue.add(key)
+    def _resource_changed(self, key: ObjectRef, _before: Resource | None, after: Resource | None) -> None:
+        """Queue a resource. What a standby sees of the active replica's work can wait for the complete check."""
+        if self.leader.leads or after is None or not after.is_current:
+            self.queue.add(key)
+        else:
+            self.queue.forget(key)
+            self.queue.add_routine(key)
+
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        """Read the objects of a pod that has ended before their turn in a complete check: it may still hold them."""
+        if before is not None and not before.ended and (after is None or after.ended):
+            with suppress(InvalidInput):
+                for acquire in before.coordination.acquires:
+                    if (ref := acquire.ref(key.namespace).parent) in self.queue:
+                        self.queue.add(ref)
 
     def _observe_status(self, key: ObjectRef, status: Status | None) -> None:
         """Pass a snapshot to all parts that use them. Those of keys concern only leases, waits and arrivals."""

@@ -56,6 +56,8 @@ class WorkQueue(Generic[K]):
     `group` returns the namespace of a key. Namespaces with due keys are served in turn, and one of them gets at most
     three quarters of the workers.
 
+    Keys of `add_routine` wait for all others. One worker is always theirs, so that they are not starved.
+
     `observe` is called after each call with the key, the seconds it was overdue, the seconds it took, and its success.
     """
 
@@ -78,6 +80,8 @@ class WorkQueue(Generic[K]):
         self._group = group
         self._share = workers - workers // 4
         self._ready: OrderedDict[str, deque[K]] = OrderedDict()  # due keys by namespace, in the order of turns
+        self._routine: OrderedDict[K, None] = OrderedDict()
+        self._on_routine: set[K] = set()
         self._busy: Counter[str] = Counter()
         self._observe = observe
         self._due: dict[K, tuple[float, float]] = {}
@@ -104,15 +108,21 @@ class WorkQueue(Generic[K]):
             heapq.heappush(self._heap, (moment, self._pushed, key))
             self._changed.set()
 
+    def add_routine(self, key: K) -> None:
+        """Have a key worked on some time, without delaying the keys that are due."""
+        self._routine[key] = None
+        self._changed.set()
+
     def forget(self, key: K) -> None:
         """Remove a key and its pace. Work that is running continues and may add the key again."""
         self._due.pop(key, None)
         self._pace.pop(key, None)
+        self._routine.pop(key, None)
 
     def backlog(self) -> int:
         """Return the number of keys that are due or being worked on."""
         now = asyncio.get_running_loop().time()
-        return len(self._running) + sum(moment <= now for moment, _ in self._due.values())
+        return len(self._running) + len(self._routine) + sum(moment <= now for moment, _ in self._due.values())
 
     def is_crowded(self, group: str) -> bool:
         """Tell if a namespace has so many due keys that more should not be added for every message."""
@@ -131,7 +141,7 @@ class WorkQueue(Generic[K]):
         return max(0.0, now - max(self._progressed, min(moments, default=now)))
 
     def __contains__(self, key: K) -> bool:
-        return key in self._due or key in self._running
+        return key in self._due or key in self._running or key in self._routine
 
     async def run(self) -> None:
         """Work until cancelled. Keys that are due then stay due for the next run."""
@@ -144,6 +154,7 @@ class WorkQueue(Generic[K]):
         finally:
             self._progressed = None
             self._running.clear()
+            self._on_routine.clear()
             self._busy.clear()
 
     async def _next(self) -> tuple[K, float]:
@@ -155,8 +166,15 @@ class WorkQueue(Generic[K]):
             while self._heap and self._heap[0][0] <= now:
                 key = heapq.heappop(self._heap)[2]
                 self._ready.setdefault(self._group(key), deque()).append(key)
-            if len(self._running) < self._workers and (found := self._take(now)) is not None:
-                return found, self._due.pop(found)[1]
+            if len(self._running) < self._workers:
+                if not self._on_routine and (found := self._take_routine()) is not None:
+                    return found, now
+                if (found := self._take(now)) is not None:
+                    self._routine.pop(found, None)
+                    return found, self._due.pop(found)[1]
+                is_calm = len(self._running) == len(self._on_routine) < self._workers // 2
+                if is_calm and (found := self._take_routine()) is not None:
+                    return found, now
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._heap[0][0] - now if self._heap else None):
                     await self._changed.wait()
@@ -172,6 +190,16 @@ class WorkQueue(Generic[K]):
                 del self._ready[group]
             if self._due.get(key, (inf,))[0] <= now:  # else it was removed, done, or is due again later
                 return key
+        return None
+
+    def _take_routine(self) -> K | None:
+        """Return the next key of `add_routine`, or None. One that is being worked on is made due again instead."""
+        while self._routine:
+            key, _ = self._routine.popitem(last=False)
+            if key not in self._running:
+                self._on_routine.add(key)
+                return key
+            self.add(key)
         return None
 
     def _begin(self, key: K, wanted: float) -> _Pace:
@@ -201,6 +229,7 @@ class WorkQueue(Generic[K]):
         if self._observe is not None:
             self._observe(key, max(0.0, started - wanted), loop.time() - started, pace.failures == 0)
         again = self._running.pop(key, None)
+        self._on_routine.discard(key)
         self._busy[self._group(key)] -= 1
         if requeue_after is not None:
             again = min(again or loop.time() + requeue_after, loop.time() + requeue_after)

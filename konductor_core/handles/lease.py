@@ -98,6 +98,7 @@ class Lease(Holding):
         scoped: bool = False,
     ) -> None:
         self._driver = driver
+        driver.has_held = True
         self._hold = hold
         self._on_lost = on_lost
         self._early = early

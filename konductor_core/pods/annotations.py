@@ -272,6 +272,17 @@ class Annotation(StrEnum):
         ),
         "signal",
     )
+    EARLY_RELEASE = (
+        "early-release",
+        "`true` or `false` (default)",
+        (
+            "With `true` the leases are released as soon as all of the pod's own containers have exited, about a "
+            "second before the kubelet would stop the keeper. The containers share one process namespace, and the pod "
+            "needs `restartPolicy: Never`. A container that ends within 50 ms may go unseen; the leases are then "
+            "released as usual."
+        ),
+        "true",
+    )
     API = (
         "api",
         "`true` or `false` (default)",

@@ -104,6 +104,7 @@ class Coordination:
     arrival_id: str = ""
     run: str = ""
     on_lost: OnLost = "continue"
+    early_release: bool = False
     api: bool = False
     holder: str | None = None
     init_first: tuple[str, ...] = ()
@@ -184,6 +185,7 @@ class Coordination:
             arrival_id=values.run(Annotation.ARRIVAL_ID),
             run=values.run(Annotation.RUN),
             on_lost=values.choice(Annotation.ON_LOST, "continue", "signal", "delete-pod"),
+            early_release=values.flag(Annotation.EARLY_RELEASE, default=False),
             api=values.flag(Annotation.API, default=False),
             holder=values.holder(Annotation.HOLDER),
             init_first=values.words(Annotation.INIT_FIRST),
@@ -227,6 +229,7 @@ _HOLDING: Final = (
     Annotation.START_TIMEOUT,
     Annotation.PRIORITY,
     Annotation.ON_LOST,
+    Annotation.EARLY_RELEASE,
 )
 
 

@@ -126,6 +126,7 @@ def arrive(objects: Sequence[ObjectRef]) -> None:
     metavar=f"KIND/NAME[/KEY] DURATION|{FOREVER}",
     help="First wait for this object, as the command wait does; may be repeated.",
 )
+@click.option("--hand-over", is_flag=True, help="Exit only when a keeper with --before-acquire has taken the grants.")
 @namespace_option
 def acquire(
     *,
@@ -135,13 +136,21 @@ def acquire(
     priority: int,
     holder: str | None,
     after: Sequence[tuple[ObjectRef, str | None]],
+    hand_over: bool,
     namespace: str | None,
 ) -> None:
     """Acquire permits for the pod, all or none, and hand them over to the keeper."""
     if len(dict(amounts)) < len(amounts):
         raise InvalidInput("an object is named twice: name each once, with all the permits of it")
     init_containers.acquire_all(
-        dict(amounts), ttl=ttl, timeout=timeout, priority=priority, holder=holder, after=after, namespace=namespace
+        dict(amounts),
+        ttl=ttl,
+        timeout=timeout,
+        priority=priority,
+        holder=holder,
+        after=after,
+        namespace=namespace,
+        hands_over=hand_over,
     )
 
 
@@ -160,16 +169,33 @@ def acquire(
     is_flag=True,
     help="Exit 4 instead of queueing, if a lease has ended before the pod's own containers started.",
 )
+@click.option("--before-acquire", is_flag=True, help="Wait for the grants of acquire --hand-over.")
+@click.option(
+    "--release-after",
+    multiple=True,
+    metavar="CONTAINER",
+    help="Release as soon as all of these containers have exited; needs the pod's shared process namespace.",
+)
 @namespace_option
-def keep(on_lost: str, namespace: str | None, *, api: bool, no_loopback: bool, no_wait: bool) -> None:
+def keep(
+    *,
+    on_lost: str,
+    namespace: str | None,
+    api: bool,
+    no_loopback: bool,
+    no_wait: bool,
+    before_acquire: bool,
+    release_after: Sequence[str],
+) -> None:
     """Renew the pod's leases until SIGTERM, then release them."""
+    task = keeper.Task(on_lost, namespace, queues=not no_wait, takes_offers=before_acquire, release_after=release_after)
     with keeper.failing_by_hook() if no_wait else nullcontext():
         if api:
             from konductor_sidecar.api import keeper as with_api
 
-            asyncio.run(with_api.keep(on_lost, loopback=not no_loopback, queues=not no_wait, namespace=namespace))
+            asyncio.run(with_api.keep(task, loopback=not no_loopback))
         else:
-            keeper.keep(on_lost, queues=not no_wait, namespace=namespace)
+            keeper.keep(task)
 
 
 @sidecar.command()

@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from math import inf
+from typing import TYPE_CHECKING, Any, Final
 
 from koncli.output.formats import message, remind_of_runs
 from koncli.output.progress import Waiting
@@ -18,6 +19,7 @@ from konductor_core.values.clock import boot_id
 from konductor_core.values.durations import about, to_ms, to_text
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import arrival_id, arrival_name
+from konductor_sidecar import hand_over
 from konductor_sidecar.volume import HELD, Volume, as_grant, boot_ms, file_name, root
 
 if TYPE_CHECKING:
@@ -27,6 +29,10 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["acquire_all", "arrive_at", "wait_for"]
+
+KEEPER: Final = "konductor-keeper"
+KEEPER_PATIENCE: Final = 10.0
+"""Seconds for which permits wait for a keeper that is starting, or being restarted."""
 
 
 class Deadline:
@@ -139,14 +145,15 @@ def acquire_all(
     holder: str | None,
     after: Sequence[tuple[ObjectRef, str | None]] = (),
     namespace: str | None = None,
+    hands_over: bool = False,
 ) -> None:
     """Wait for the objects of `after`, acquire permits, `semaphore/x` → amount, and write the grants to the volume.
 
     The permits are those of `namespace`, by default the pod's. A restarted container gets the same grants again.
-    After an error, nothing is held or queued.
+    After an error, nothing is held or queued. If it `hands_over`, a keeper runs already, and must take the grants.
     """
     volume = Volume(root(os.environ))
-    for name in ("ready", "started"):  # of a former sandbox of the pod
+    for name in () if hands_over else ("ready", "started"):  # of a former sandbox of the pod
         volume.remove(name)
     settings = Settings.load()
     holder = holder or settings.holder
@@ -157,9 +164,15 @@ def acquire_all(
         if host.namespace != k.namespace:
             host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
         try:
-            ask = partial(host.acquire_all, amounts, ttl, deadline.left, priority, holder=holder, on_progress=progress)
-            leases = _acquire(host, volume, ask)
-            _write_grants(volume, names, leases)
+            while True:
+                ask = partial(host.acquire_all, amounts, ttl, deadline.left, priority, holder=holder)
+                leases = _acquire(host, volume, partial(ask, on_progress=progress))
+                if not _pass_on(volume, names, leases, hands_over=hands_over):
+                    _release(leases)
+                    leases = ()
+                    _await_keeper(volume, deadline)
+                elif not hands_over or _seconds_left(leases) > 0:  # else this process was stopped for long
+                    break
         except WaitTimeout:
             deadline.forget()
             raise
@@ -190,17 +203,32 @@ def _acquire(k: Konductor, volume: Volume, ask: Callable[[], Sequence[Lease]]) -
         return ask()
 
 
-def _write_grants(volume: Volume, names: list[str], leases: Sequence[Lease]) -> None:
+def _seconds_left(leases: Sequence[Lease]) -> float:
+    return min((lease.expires_in for lease in leases if not lease.is_start), default=inf)
+
+
+def _await_keeper(volume: Volume, deadline: Deadline) -> None:
+    """Wait without permits until the keeper runs. Raises `WaitTimeout`."""
+    message(f"{KEEPER} has not taken the permits: gave them back, and waiting until it runs")
+    if not hand_over.offer(volume, (), inf if deadline.left is None else max(deadline.left, KEEPER_PATIENCE)):
+        raise WaitTimeout(f"{KEEPER} does not run, so nothing would renew the leases", hint="see its log for the cause")
+
+
+def _pass_on(volume: Volume, names: list[str], leases: Sequence[Lease], *, hands_over: bool) -> bool:
+    """Write the grants to the volume. Return False if a keeper should have taken them, and has not."""
     grants = [as_grant(*each) for each in zip(names, leases, strict=True)]
     try:
         for grant in grants:
             volume.show(grant, HELD)
+        if hands_over:
+            return hand_over.offer(volume, grants, min(KEEPER_PATIENCE, _seconds_left(leases) / 2))
         volume.write_grants(grants)
     except OSError as error:
         raise KonductorError(
             f"the grants cannot be written to {volume.directory}: {error.strerror}",
             hint="mount a volume there that this container's user may write to",
         ) from error
+    return True
 
 
 def _release(leases: Sequence[Lease]) -> None:

@@ -1,7 +1,8 @@
 """`keep`: the native sidecar that renews the pod's leases until the pod's own containers have ended.
 
 If the keeper dies, the kubelet restarts it. It then continues the leases that `leases.json` lists, under their tokens.
-A lease that has expired by then is lost, or acquired again if the pod's own containers have not started.
+A lease that has expired by then is lost. Only a keeper that starts after the acquire container, as in pods of earlier
+releases, acquires it again if the pod's own containers have not started.
 
 With the API, `api.keeper` does this in asyncio.
 """
@@ -13,20 +14,21 @@ import signal
 from contextlib import contextmanager, suppress
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from koncli.terminated import TerminatedError
 from konductor_core.client import Konductor
 from konductor_core.settings.config import Settings
 from konductor_core.values import process
+from konductor_sidecar import app_exit
 from konductor_sidecar._sync.ledger import Ledger
 from konductor_sidecar.losses import react
 from konductor_sidecar.volume import Volume, root
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
-__all__ = ["RELEASE_TIMEOUT", "failing_by_hook", "keep", "reap"]
+__all__ = ["RELEASE_TIMEOUT", "Task", "failing_by_hook", "keep", "reap"]
 
 RELEASE_TIMEOUT: Final = 2.0
 """Seconds in which the keeper releases the leases after SIGTERM."""
@@ -56,7 +58,30 @@ def failing_by_hook() -> Iterator[None]:
         raise
 
 
-def keep(on_lost: str, *, queues: bool, namespace: str | None = None) -> None:
+class Task(NamedTuple):
+    """What a keeper is asked to do. It releases early when the containers in `release_after` have exited."""
+
+    on_lost: str
+    namespace: str | None
+    queues: bool
+    takes_offers: bool
+    release_after: Sequence[str]
+
+    def assign(self, ledger: Any, pod_uid: str, wake: Callable[[], object]) -> None:  # noqa: ANN401 - for threads or for asyncio
+        """Set up a ledger. Another thread may call `wake`."""
+        ledger.host = ledger.k.in_namespace(self.namespace or ledger.k.namespace)
+        ledger.is_loss_final = self.on_lost == "signal"
+        ledger.takes_offers = self.takes_offers
+
+        def note_exit() -> None:
+            ledger.app_has_exited = True
+            wake()
+
+        if self.release_after and pod_uid:
+            app_exit.watch(app_exit.AppProcesses(pod_uid, self.release_after), note_exit)
+
+
+def keep(task: Task) -> None:
     """Take over the grants in the volume, renew them until SIGTERM or SIGINT, release them.
 
     The signals were kept pending until now. From here on, they raise `TerminatedError`.
@@ -66,14 +91,13 @@ def keep(on_lost: str, *, queues: bool, namespace: str | None = None) -> None:
     calls: SimpleQueue[None] = SimpleQueue()  # whose methods can be left by an exception at any time
     with Konductor(settings=Settings.load()) as k:
         k.driver.claims = False  # the volume tells when a lease ends
-        ledger = Ledger(k, volume, uid, partial(react, on_lost, uid), partial(calls.put, None))
-        ledger.host = k.in_namespace(namespace or k.namespace)
-        ledger.is_loss_final = on_lost == "signal"
+        ledger = Ledger(k, volume, uid, partial(react, task.on_lost, uid), partial(calls.put, None))
+        task.assign(ledger, uid, ledger.wake)
         try:
             if os.getpid() == 1:
                 signal.signal(signal.SIGCHLD, lambda *_: reap())
             signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))
-            ledger.adopt_all(queues=queues)
+            ledger.adopt_all(queues=task.queues)
             ledger.begin()
             while True:
                 ledger.check()

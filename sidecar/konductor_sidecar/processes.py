@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["send"]
+__all__ = ["container_of", "send"]
 
 UNKNOWN = ""
 
@@ -25,14 +25,14 @@ def send(pod_uid: str, number: int, is_meant: Callable[[str], bool] = lambda _: 
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit() and int(entry.name) != os.getpid():
             with suppress(OSError):  # it has ended, or belongs to another user
-                container = _container(entry, pod_uid)
+                container = container_of(entry, pod_uid)
                 if container is not None and is_meant(container) and not _is_sidecar(entry):
                     os.kill(int(entry.name), number)  # not every build of Python, and not every sandbox, has pidfds
                     found.append(container)
     return found
 
 
-def _container(process: Path, pod_uid: str) -> str | None:
+def container_of(process: Path, pod_uid: str) -> str | None:
     """Return the container of a process, or None if it is not of this pod.
 
     For each start of a container, the kubelet mounts a file of the pod's directory as its termination log. Anybody can

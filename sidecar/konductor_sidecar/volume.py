@@ -5,14 +5,15 @@
                          expires-at   the expiry unless renewed, by the node's clock, or `never`
                          state        held, lost or released
     leases.json     the same for the keeper, with expiries by the clock of `boot_ms`
+    offer.json      grants that `acquire` offers to a keeper that was started before it
     deadlines/      deadlines of waits, which survive restarts of their containers
     passed/         waits that have ended, until their container has
-    ready           exists while the keeper renews the pod's leases
+    ready           exists while the keeper is ready to renew the pod's leases
     failed          exists while a keeper that cannot start waits to be stopped
     started         exists once the pod's own containers may have started
     api.sock        the local API
 
-All users may read it, except `leases.json`. The pod's own containers mount it read-only.
+All users may read it, except the two lists. The pod's own containers mount it read-only.
 """
 # ruff: noqa: PTH102, PTH105, PTH107, PTH110, PTH118, PTH123 - pathlib is slow to import
 
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "HELD",
+    "LEASES",
     "LOST",
     "RELEASED",
     "Grant",
@@ -49,6 +51,8 @@ __all__ = [
 ]
 
 HELD, LOST, RELEASED = "held", "lost", "released"
+
+LEASES: Final = "leases.json"
 
 NAME_BYTES: Final = 240
 """Longest name of a file. File systems take 255 bytes, and an unfinished file has a suffix."""
@@ -168,18 +172,18 @@ class Volume:
 
     # ---- grants
 
-    def write_grants(self, grants: Sequence[Grant]) -> None:
-        """Write `leases.json`, from which a keeper takes over the pod's leases."""
+    def write_grants(self, grants: Sequence[Grant], name: str = LEASES) -> None:
+        """Write a list from which a keeper takes over the pod's leases."""
         import json
 
-        self.write(json.dumps([each._asdict() for each in grants]), "leases.json", private=True)
+        self.write(json.dumps([each._asdict() for each in grants]), name, private=True)
 
     def read_grants(self) -> list[Grant]:
         """Return the grants in `leases.json`; none if it is absent or malformed. Never raises."""
         import json
 
         try:
-            found: list[dict[str, Any]] = json.loads(self.read("leases.json") or "[]")
+            found: list[dict[str, Any]] = json.loads(self.read(LEASES) or "[]")
             return [Grant(**each) for each in found]
         except (ValueError, TypeError):
             return []

@@ -241,3 +241,33 @@ async def test_neither_the_time_without_a_run_nor_the_last_look_at_a_key_counts_
         await begun.wait()
         assert desk.queue.stalled() == 0.0
         held.set()
+
+
+async def one_second(_key):
+    await asyncio.sleep(1)
+
+
+async def test_a_due_key_waits_for_no_routine_key():
+    async with Desk(one_second, workers=4) as desk:
+        for number in range(100):
+            desk.queue.add_routine(f"routine-{number}")
+        await asyncio.sleep(2.5)
+        added = asyncio.get_running_loop().time()
+        desk.queue.add("routine-99")
+        await eventually(lambda: not desk.queue.backlog(), "all are done", 100)
+    assert [moment for moment, key in desk.done if key == "routine-99"] == [pytest.approx(added)]
+    assert len(desk.done) == 100
+
+
+async def test_routine_keys_are_done_while_others_are_always_due():
+    async def again(key):
+        await asyncio.sleep(1)
+        return 0.0 if key.startswith("busy") else None
+
+    async with Desk(again, workers=4, group=lambda key: key) as desk:
+        for number in range(20):
+            desk.queue.add(f"busy-{number}")
+        for number in range(10):
+            desk.queue.add_routine(f"routine-{number}")
+        await asyncio.sleep(10.5)
+    assert sum(key.startswith("routine") for _, key in desk.done) == 10

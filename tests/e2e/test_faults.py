@@ -5,10 +5,13 @@ active controller are killed, frozen or cut off together.
 """
 
 import json
+import os
 import shutil
+import signal
 import subprocess
 import time
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -173,3 +176,50 @@ def test_a_holder_and_its_waiter_survive_a_failover_right_after_the_move_to_thre
 
 def mounted(namespace):
     return namespace("exec", "holder", "-c", "main", "--", "cat", "/var/run/konductor-connection/redis-url")
+
+
+def kill(namespace, pod, container):
+    """Kill one of a pod's init containers, as soon as it runs."""
+
+    def is_killed():
+        for status in namespace.get(f"pod/{pod}")["status"].get("initContainerStatuses", ()):
+            if status["name"] == container and "running" in status["state"]:
+                command = ["ctr", "tasks", "kill", "--signal", "KILL", status["containerID"].partition("//")[2]]
+                return not subprocess.run(command, capture_output=True, check=False).returncode
+        return False
+
+    until(is_killed, f"{container} is killed", timeout=90, interval=0.2)
+
+
+def restart_kubelet():
+    before = Path("/run/kubelet.pid").read_text()
+    os.kill(int(before), signal.SIGKILL)
+    until(lambda: Path("/run/kubelet.pid").read_text() not in {"", before}, "the kubelet runs again")
+
+
+@pytest.mark.parametrize("fault", ["timeout", "deletion", "kubelet", "keeper", "keeper twice", "acquire"])
+def test_an_app_starts_only_with_its_lease_whatever_happens_while_it_waits(namespace, fault):
+    namespace.apply(konductor("Mutex", "m"), annotated("holder", STAY, acquire_mutex="m"))
+    until(lambda: running(namespace, "holder"), "the holder runs", timeout=60, interval=0.5)
+    more = {"acquire_timeout": "5s"} if fault == "timeout" else {}
+    made = annotated("waiter", "koncli mutex status m -o json", acquire_mutex="m", **more)
+    made["spec"]["restartPolicy"] = "OnFailure" if fault == "acquire" else "Never"
+    namespace.apply(made)
+    namespace.until_status("mutex/m", {"waiting": 1})
+    if fault in {"timeout", "deletion"}:
+        if fault == "timeout":
+            namespace("wait", "--for=jsonpath={.status.phase}=Failed", "pod/waiter", "--timeout=60s")
+            assert "waiting" in namespace.get("pod/waiter")["status"]["containerStatuses"][0]["state"]
+        namespace("delete", "pod/waiter", "--timeout=30s")
+        assert namespace.until_status("mutex/m", {"waiting": 0})["status"]["holder"] == "holder"
+        return
+    if fault == "kubelet":
+        restart_kubelet()
+        namespace.run("later", "true")
+    else:
+        for _ in fault.split():  # after the second time, the kubelet waits for 10 s
+            kill(namespace, "waiter", f"konductor-{fault.split()[0]}")
+    assert not running(namespace, "waiter")
+    namespace("delete", "pod/holder")
+    namespace("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/waiter", "--timeout=90s")
+    assert json.loads(namespace("logs", "waiter", "-c", "main"))["holder"] == "waiter"

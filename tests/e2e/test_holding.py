@@ -90,3 +90,15 @@ def test_a_scheduled_pod_whose_volume_does_not_mount_gives_way_and_runs_later(na
     assert "PermitsReturned" in namespace("get", "events", "--field-selector", "involvedObject.name=late")
     namespace("create", "configmap", "settings")
     ended(namespace, "late")
+
+
+@pytest.mark.core
+def test_early_release_waits_for_the_last_container_and_comes_before_the_kubelet(namespace):
+    namespace.apply(konductor("Mutex", "m"))
+    made = annotated("early", "sleep 0.5", acquire_mutex="m", early_release="true")
+    slow = ["sh", "-ec", "sleep 2; cat /var/run/konductor/grants/mutex-m/state"]
+    made["spec"]["containers"].append({**made["spec"]["containers"][0], "name": "slow", "command": slow})
+    namespace.apply(made)
+    ended(namespace, "early")
+    assert namespace("logs", "early", "-c", "slow").strip() == "held"
+    assert "containers have exited\nmutex/m: released" in namespace("logs", "early", "-c", "konductor-keeper")

@@ -33,8 +33,8 @@ ALL = {
 }
 OURS = [
     "konductor-wait-barrier-a",
-    "konductor-acquire",
     "konductor-keeper",
+    "konductor-acquire",
     "konductor-arrive-barrier-c",
 ]
 
@@ -117,7 +117,7 @@ def test_containers_that_were_shuffled_or_taken_away_are_put_right() -> None:
 def test_what_our_containers_cannot_do_without_comes_back(fields: dict[str, Any]) -> None:
     whole = injected(ALL)
     keeper = named(again(changed(whole, "konductor-keeper", **fields)), "konductor-keeper")
-    for key in ("command", "args", "restartPolicy", "lifecycle"):
+    for key in ("command", "args", "restartPolicy"):
         assert keeper[key] == named(whole, "konductor-keeper")[key]
     assert env(keeper) == env(named(whole, "konductor-keeper"))
     assert {"name": "konductor-run", "mountPath": "/var/run/konductor"} in keeper["volumeMounts"]
@@ -156,6 +156,18 @@ def test_a_restored_pod_of_an_earlier_release_gets_no_options_that_its_image_lac
     earlier = dict(inject(pod({**asked, "image": "example.org/slim:0"}), defaults).pod)
     del earlier["metadata"]["annotations"]["konductor.io/image"]
     assert inject(earlier, defaults).pod["spec"] == earlier["spec"]
+
+
+def test_a_restored_pod_whose_keeper_has_a_hook_keeps_its_order():
+    earlier = injected({"acquire-mutex": "m"})
+    keeper, acquire = earlier["spec"]["initContainers"]
+    hook = {"postStart": {"exec": {"command": ["konductor-sidecar", "ready", "--wait"]}}}
+    earlier["spec"]["initContainers"] = [
+        {**acquire, "args": ["acquire", "mutex/m"]},
+        {**keeper, "args": ["keep", "--on-lost", "continue", "--no-wait"], "lifecycle": hook},
+    ]
+    arguments = [" ".join(each["args"]) for each in again(earlier)["spec"]["initContainers"]]
+    assert arguments == ["acquire mutex/m", "keep --on-lost continue"]
 
 
 def test_an_image_that_another_webhook_has_moved_to_a_mirror_changes_nothing():

@@ -63,8 +63,12 @@ ARGUMENTS = [
     ({"wait-gate": "g:1h"}, "konductor-wait-gate-g", "wait gate/g --timeout 1h"),
     ({"wait-waitgroup": "w:1h"}, "konductor-wait-waitgroup-w", "wait waitgroup/w --timeout 1h"),
     ({"done-waitgroup": "w", "arrive-on": "start"}, "konductor-arrive-waitgroup-w", "arrive waitgroup/w"),
-    ({"acquire-semaphore": "a"}, "konductor-keeper", "keep --on-lost continue --no-wait"),
-    ({"acquire-semaphore": "a", "on-lost": "delete-pod"}, "konductor-keeper", "keep --on-lost delete-pod --no-wait"),
+    ({"acquire-semaphore": "a"}, "konductor-keeper", "keep --on-lost continue --before-acquire"),
+    (
+        {"acquire-semaphore": "a", "on-lost": "delete-pod"},
+        "konductor-keeper",
+        "keep --on-lost delete-pod --before-acquire",
+    ),
     ({"api": "true"}, "konductor-keeper", "keep --on-lost continue --no-wait --api"),
     ({"arrive-barrier": "a", "arrive-on": "start"}, "konductor-arrive-barrier-a", "arrive barrier/a"),
 ]
@@ -76,12 +80,12 @@ def test_what_a_pod_asks_for_becomes_the_arguments_of_a_container(
 ) -> None:
     found = named(injected(annotations), name)
     assert found["command"] == ["konductor-sidecar"]
-    assert found["args"] == arguments.split()
+    assert found["args"] == arguments.split() + ["--hand-over"] * (name == "konductor-acquire")
 
 
 ORDER = [
     ({"wait-barrier": "b,a", "wait-gate": "g"}, ["konductor-wait-barrier-b", "own", "mesh"]),
-    ({"acquire-semaphore": "s"}, ["own", "mesh", "konductor-acquire", "konductor-keeper"]),
+    ({"acquire-semaphore": "s"}, ["own", "mesh", "konductor-keeper", "konductor-acquire"]),
     ({"api": "true"}, ["own", "mesh", "konductor-keeper"]),
     ({"arrive-barrier": "a"}, ["own", "mesh"]),
     ({"arrive-barrier": "a", "arrive-on": "completion"}, ["own", "mesh"]),
@@ -94,18 +98,18 @@ ORDER = [
             "konductor-wait-barrier-b",
             "own",
             "mesh",
-            "konductor-acquire",
             "konductor-keeper",
+            "konductor-acquire",
             "konductor-arrive-barrier-a",
         ],
     ),
     (
         {"wait-barrier": "a", "acquire-semaphore": "s", "init-first": "mesh"},
-        ["mesh", "konductor-wait-barrier-a", "own", "konductor-acquire", "konductor-keeper"],
+        ["mesh", "konductor-wait-barrier-a", "own", "konductor-keeper", "konductor-acquire"],
     ),
     (
         {"wait-barrier": "a", "acquire-semaphore": "s", "wait-mode": "schedule"},
-        ["own", "mesh", "konductor-acquire", "konductor-keeper"],
+        ["own", "mesh", "konductor-keeper", "konductor-acquire"],
     ),
 ]
 
@@ -138,12 +142,32 @@ def test_an_added_container_satisfies_the_restricted_standard_and_says_what_it_n
     assert env(found) == ENVIRONMENT
 
 
-def test_the_keeper_is_a_native_sidecar_whose_hook_ends_before_the_app_starts() -> None:
-    keeper = named(injected({"acquire-semaphore": "s"}), "konductor-keeper")
-    assert keeper["restartPolicy"] == "Always"
-    assert keeper["lifecycle"] == {"postStart": {"exec": {"command": ["konductor-sidecar", "ready", "--wait"]}}}
-    assert "startupProbe" not in keeper
-    assert "restartPolicy" not in named(injected({"acquire-semaphore": "s"}), "konductor-acquire")
+def test_the_keeper_is_a_native_sidecar_that_needs_a_hook_only_without_an_acquire() -> None:
+    holding, serving = (injected(each) for each in ({"acquire-semaphore": "s", "api": "true"}, {"api": "true"}))
+    assert [each.get("restartPolicy") for each in holding["spec"]["initContainers"]] == ["Always", None]
+    assert named(holding, "konductor-keeper").keys().isdisjoint({"lifecycle", "startupProbe"})
+    hook = {"postStart": {"exec": {"command": ["konductor-sidecar", "ready", "--wait"]}}}
+    assert named(serving, "konductor-keeper")["lifecycle"] == hook
+
+
+def test_early_release_names_the_containers_and_shares_their_processes():
+    found = injected({"acquire-mutex": "m", "early-release": "true"}, containers=[container("a"), container("b")])
+    assert named(found, "konductor-keeper")["args"][-2:] == ["--release-after=a", "--release-after=b"]
+    assert found["spec"]["shareProcessNamespace"] is True
+
+
+@pytest.mark.parametrize(
+    "spec, words",
+    [
+        ({"restartPolicy": "OnFailure"}, "use restartPolicy Never"),
+        ({"containers": [container(restartPolicy="Always")]}, "use restartPolicy Never"),
+        ({"hostPID": True}, "leave out spec.hostPID"),
+        ({"shareProcessNamespace": False}, "leave out spec.hostPID"),
+    ],
+)
+def test_early_release_is_refused_where_it_would_be_wrong(spec, words):
+    with pytest.raises(InvalidInput, match=words):
+        injected({"acquire-mutex": "m", "early-release": "true"}, **spec)
 
 
 def test_overrides_change_every_added_container() -> None:
@@ -157,7 +181,7 @@ def test_overrides_change_every_added_container() -> None:
             "holder": "nightly-$(POD_NAME)",
         }
     )
-    for name in ("konductor-wait-barrier-a", "konductor-acquire", "konductor-keeper"):
+    for name in ("konductor-wait-barrier-a", "konductor-keeper", "konductor-acquire"):
         each = named(found, name)
         assert (each["image"], each["imagePullPolicy"]) == ("r.example/x:2", "Always")
         assert each["resources"] == {
@@ -315,7 +339,7 @@ def test_what_a_variable_names_is_what_the_containers_and_the_controller_get() -
         admitted(sent)
     sent["metadata"]["annotations"]["table"] = "a$HOME, b"
     found = dict(admitted(sent).pod)
-    assert named(found, "konductor-acquire")["args"] == ["acquire", "mutex/table/a%24HOME%2C%20b"]
+    assert named(found, "konductor-acquire")["args"] == ["acquire", "mutex/table/a%24HOME%2C%20b", "--hand-over"]
     assert found["metadata"]["annotations"]["konductor.io/arrive-barrier"] == "done/a%24HOME%2C%20b"
     assert found["metadata"]["annotations"]["konductor.io/status"] == (
         "holds mutex/table/a%24HOME%2C%20b, arrives at barrier/done/a%24HOME%2C%20b on success, is part of run 7"
@@ -409,7 +433,7 @@ def test_a_pod_that_waits_unscheduled_gets_one_scheduling_gate_beside_its_own() 
 def test_a_pod_that_acquires_unscheduled_gets_the_gate_and_the_container_that_continues_its_lease() -> None:
     found = injected({"acquire-semaphore": "s", "wait-mode": "schedule"})
     assert found["spec"]["schedulingGates"] == [{"name": "konductor.io/wait"}]
-    assert init_names(found) == ["konductor-acquire", "konductor-keeper"]
+    assert init_names(found) == ["konductor-keeper", "konductor-acquire"]
 
 
 @pytest.mark.parametrize(
@@ -439,7 +463,7 @@ def test_the_clusters_default_holds_back_the_pods_that_can_wait_unscheduled(
 def test_a_signal_on_loss_needs_the_apps_user_which_the_added_containers_take_on() -> None:
     found = injected({"acquire-semaphore": "s", "on-lost": "signal"}, securityContext={"runAsUser": 1000})
     assert found["spec"]["shareProcessNamespace"] is True
-    for name in ("konductor-acquire", "konductor-keeper"):
+    for name in ("konductor-keeper", "konductor-acquire"):
         assert named(found, name)["securityContext"]["runAsUser"] == 1000
     own = [container(securityContext={"runAsUser": 7}), container("two", securityContext={"runAsUser": 7})]
     found = injected({"acquire-semaphore": "s", "on-lost": "signal"}, containers=own, shareProcessNamespace=True)
@@ -651,20 +675,20 @@ def test_a_pod_that_cannot_resolve_the_name_of_redis_is_warned_of(spec: dict[str
 @pytest.mark.parametrize(
     "more,spec,names",
     [
-        ({}, {}, ["konductor-acquire", "konductor-keeper"]),
+        ({}, {}, ["konductor-keeper", "konductor-acquire"]),
         (
             {"init-first": "own"},
             {"initContainers": [container("own")]},
-            ["own", "konductor-acquire", "konductor-keeper"],
+            ["own", "konductor-keeper", "konductor-acquire"],
         ),
-        ({}, {"initContainers": [container("istio-init")]}, ["konductor-acquire", "konductor-keeper", "istio-init"]),
+        ({}, {"initContainers": [container("istio-init")]}, ["konductor-keeper", "konductor-acquire", "istio-init"]),
     ],
 )
 def test_the_acquire_also_does_the_waits_that_are_adjacent_to_it(more, spec, names):
     found = injected({"wait-barrier": "a:1h,b", "acquire-mutex": "m", **more}, **spec)
     assert init_names(found) == names
     assert " ".join(named(found, "konductor-acquire")["args"]) == (
-        "acquire mutex/m --after barrier/a 1h --after barrier/b forever"
+        "acquire mutex/m --after barrier/a 1h --after barrier/b forever --hand-over"
     )
 
 

@@ -13,7 +13,7 @@ from tests.webhook.pods import DEFAULTS, admitted, container, init_names, pod
 from tests.webhook.serving import review, serving
 
 ASKED = {"wait-barrier": "a", "acquire-semaphore": "s"}
-OURS = ["konductor-wait-barrier-a", "konductor-acquire", "konductor-keeper"]
+OURS = ["konductor-wait-barrier-a", "konductor-keeper", "konductor-acquire"]
 ISTIO = "traffic.sidecar.istio.io/excludeOutboundPorts"
 LINKERD = "config.linkerd.io/skip-outbound-ports"
 MESHES = [

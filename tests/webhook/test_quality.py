@@ -12,7 +12,7 @@ from konductor_webhook.injection.limits import Limits
 from tests.webhook.pods import DEFAULTS, admitted, container, injected, named, pod
 
 ASKED = {"wait-barrier": "a", "acquire-semaphore": "s"}
-ADDED = ("konductor-wait-barrier-a", "konductor-acquire", "konductor-keeper")
+ADDED = ("konductor-wait-barrier-a", "konductor-keeper", "konductor-acquire")
 
 
 def resources(cpu: object = "8", memory: object = "16Gi", **requests: str) -> dict[str, Any]:

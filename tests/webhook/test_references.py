@@ -167,9 +167,9 @@ async def test_without_the_api_nothing_is_fitted_or_warned_of() -> None:
     "acquired,added",
     [
         ("api", ["konductor-acquire"]),
-        ("api,disk", ["konductor-acquire", "konductor-keeper"]),
-        ("disk", ["konductor-acquire", "konductor-keeper"]),
-        ("absent", ["konductor-acquire", "konductor-keeper"]),
+        ("api,disk", ["konductor-keeper", "konductor-acquire"]),
+        ("disk", ["konductor-keeper", "konductor-acquire"]),
+        ("absent", ["konductor-keeper", "konductor-acquire"]),
     ],
 )
 async def test_a_pod_that_only_counts_as_a_start_gets_no_keeper(acquired: str, added: list[str]) -> None:

@@ -73,6 +73,7 @@ def test_added_containers_get_no_defaults_of_a_limit_range_and_fit_into_the_pod(
         for name, amount in own.items():
             request, limit = (size_of(added["resources"][part][name]) for part in ("requests", "limits"))
             assert request + size_of(amount) <= size_of(whole.get("requests", own)[name])
+            assert 2 * request <= size_of(whole.get("requests", own)[name]), "the keeper runs beside the acquire"
             assert request <= limit <= size_of(whole.get("limits", {}).get(name, "1Ti"))
 
 

@@ -13,8 +13,8 @@ from redis.exceptions import RedisError
 from redis.exceptions import TimeoutError as RedisTimeoutError
 
 from konductor_core.drivers._async.driver import AsyncDriver
-from konductor_core.drivers._async.server import PROBE_INTERVAL
 from konductor_core.drivers.failures import is_unsupported
+from konductor_core.drivers.topology.pools import PROBE_INTERVAL
 from konductor_core.errors import InvalidInput, NotFound, Unreadable
 from konductor_core.flows import objects, parked, snapshots, upkeep
 from konductor_core.models import SPECS

@@ -83,7 +83,7 @@ async def refresh(view: View, api: KubernetesClient) -> int:
 
 
 class Sweep:
-    """Runs a complete check every `interval` seconds, and soon after `request`. `add` makes an object due."""
+    """Runs a complete check every `interval` seconds, and soon after `request`. `add` is called with each object."""
 
     def __init__(
         self,

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from konductor_core.pods.annotations import KEEPER
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Mapping
 
-__all__ = ["Containers", "may_restart"]
+__all__ = ["Containers"]
 
 UNDER_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 """Reasons of a waiting container for which the kubelet is at work, as in a slow pull. Any other one is a failure."""
@@ -53,16 +53,6 @@ class Containers(NamedTuple):
                 why = ": ".join(filter(None, (waiting["reason"], waiting.get("message", "")[:LONGEST_MESSAGE])))
                 return containers._replace(stuck=container["name"], reason=f"container {container['name']}: {why}")
         return containers
-
-
-def may_restart(spec: Mapping[str, Any]) -> bool:
-    """Tell if the kubelet may start a container of a pod's app again, by the pod's policy or by the container's own."""
-    policy = spec.get("restartPolicy", "Always")
-    containers: Sequence[Mapping[str, Any]] = spec.get("containers") or [{}]
-    return any(
-        (container.get("restartPolicy") or policy) != "Never" or container.get("restartPolicyRules")
-        for container in containers
-    )
 
 
 def _has_started(container: Mapping[str, Any]) -> bool:

@@ -8,11 +8,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeVar
 
 from konductor_core.check.commands import unseen
-from konductor_core.controller.watches.containers import Containers, may_restart
+from konductor_core.controller.watches.containers import Containers
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, COORDINATED_LABEL, FALSE, MIRROR_LABEL, TRUE
+from konductor_core.pods.restarts import may_restart
 from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, moment_ms
@@ -59,6 +60,16 @@ class Resource:
     def is_mirror(self) -> bool:
         """Tell if the resource only shows an object that koncli or the library has created."""
         return self.labels.get(MIRROR_LABEL) == "true"
+
+    @property
+    def is_current(self) -> bool:
+        """Tell if a controller has applied the present spec."""
+        return self.status.get("observedGeneration") == self.generation
+
+    @property
+    def is_in_use(self) -> bool:
+        """Tell if the status shows holders or waiters."""
+        return any(self.status.get(name) for name in ("holdersTotal", "waiting", "keysBusy"))
 
     @property
     def own_labels(self) -> dict[str, str]:

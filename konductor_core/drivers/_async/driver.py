@@ -61,6 +61,8 @@ class AsyncDriver:
         self._local = AsyncLocal(partial(servers_of, self.deployment), lambda servers: servers.close())
         self.claims = True
         """False if every lease must have its whole TTL from its begin."""
+        self.has_held = False
+        """True once the client has had a lease. It then keeps a connection for calls, even if Redis has no other."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return AsyncDriver, self.deployment.given  # another process connects by itself
@@ -123,7 +125,8 @@ class AsyncDriver:
             else:
                 try:
                     if type(step) is Call:
-                        result = await self.call(step, 1 - UNDO_SHARE if run.undos else 1.0)
+                        result = run.session and await run.session.call(step)
+                        result = result or await self.call(step, 1 - UNDO_SHARE if run.undos else 1.0)
                     else:
                         result = await self._perform(step, run, stop)
                 except KonductorError as error:
@@ -133,7 +136,7 @@ class AsyncDriver:
     async def _perform(self, step: Any, run: _Run, stop: AsyncFlag | None) -> Any:  # noqa: ANN401 - any step and its result
         if type(step) is Command:
             return (await self.call(step)).reply
-        run.session = run.session or AsyncSession(self.servers, self.call_timeout, stop)
+        run.session = run.session or AsyncSession(self.servers, self.call_timeout, stop, may_merge=not self.has_held)
         try:
             return await run.session.perform(step)
         except RedisError as error:

@@ -62,6 +62,8 @@ class Driver:
         self._local = Local(partial(servers_of, self.deployment), lambda servers: servers.close())
         self.claims = True
         """False if every lease must have its whole TTL from its begin."""
+        self.has_held = False
+        """True once the client has had a lease. It then keeps a connection for calls, even if Redis has no other."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Driver, self.deployment.given  # another process connects by itself
@@ -124,7 +126,8 @@ class Driver:
             else:
                 try:
                     if type(step) is Call:
-                        result = self.call(step, 1 - UNDO_SHARE if run.undos else 1.0)
+                        result = run.session and run.session.call(step)
+                        result = result or self.call(step, 1 - UNDO_SHARE if run.undos else 1.0)
                     else:
                         result = self._perform(step, run, stop)
                 except KonductorError as error:
@@ -134,7 +137,7 @@ class Driver:
     def _perform(self, step: Any, run: _Run, stop: Flag | None) -> Any:  # noqa: ANN401 - any step and its result
         if type(step) is Command:
             return (self.call(step)).reply
-        run.session = run.session or Session(self.servers, self.call_timeout, stop)
+        run.session = run.session or Session(self.servers, self.call_timeout, stop, may_merge=not self.has_held)
         try:
             return run.session.perform(step)
         except RedisError as error:

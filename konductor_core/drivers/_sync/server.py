@@ -4,13 +4,14 @@
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
 from konductor_core.drivers.threads.runtime import CallLimit
 from konductor_core.drivers.threads.subscriptions import Subscriptions
+from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
 from konductor_core.flows.steps import CONFIGURED, REPORTED, Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
 from konductor_core.storage.library import SOURCE
@@ -21,11 +22,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers._sync.pool import ConnectionPool
     from konductor_core.drivers.threads.connection import Connection
 
-__all__ = ["PROBE_INTERVAL", "Server"]
-
-PROBE_INTERVAL: Final = 5.0
-PROBE_TIMEOUT: Final = 1.0
-"""Seconds between two probes of a server, and the limit for one."""
+__all__ = ["Server"]
 
 
 class Server:

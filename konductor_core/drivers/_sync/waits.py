@@ -14,11 +14,10 @@ from typing import TYPE_CHECKING, Any, Final
 import redis
 from redis.exceptions import MovedError, RedisError, ResponseError
 
-from konductor_core.drivers._sync.server import PROBE_INTERVAL
 from konductor_core.drivers.failures import is_demoted, is_full, is_moving
 from konductor_core.drivers.threads.connection import Connection
 from konductor_core.drivers.threads.runtime import Flag
-from konductor_core.drivers.topology.pools import Borrowed
+from konductor_core.drivers.topology.pools import PROBE_INTERVAL, Borrowed
 from konductor_core.flows.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
@@ -40,9 +39,15 @@ ASK_INTERVAL: Final = 2.0
 
 
 class Session:
-    """Performs the waiting steps of one flow. To connect may take `connect_timeout` seconds."""
+    """Performs the waiting steps of one flow. To connect may take `connect_timeout` seconds.
 
-    def __init__(self, servers: Servers, connect_timeout: float, stop: Flag | None = None) -> None:
+    With `may_merge`, a subscription may take over the last connection for calls.
+    """
+
+    def __init__(
+        self, servers: Servers, connect_timeout: float, stop: Flag | None = None, *, may_merge: bool = False
+    ) -> None:
+        self._may_merge = may_merge
         self._servers = servers
         self._connect_timeout = connect_timeout
         self._stop = stop
@@ -72,6 +77,16 @@ class Session:
         self._pause(min(step.seconds, ASK_INTERVAL))
         return RESUBSCRIBED
 
+    def call(self, step: Call) -> Answer | None:
+        """Make a call on the connection of the subscription if that carries calls. Else, or if that fails, None."""
+        held = self._held
+        if held is None or isinstance(held, _Blocker) or not held.carries_calls or step.replicas:
+            return None
+        began = boottime()
+        answer = held.call(step, began + min(step.seconds, self._connect_timeout))
+        step.seconds = max(step.seconds - (boottime() - began), step.seconds / 2)  # for another connection
+        return answer
+
     def close(self) -> None:
         """Return or close the connection. This does not wait, so no cancellation interrupts it."""
         held, self._held = self._held, None
@@ -80,9 +95,9 @@ class Session:
 
     def _wait(self, step: Block | Subscribe | Listen, connect_until: float) -> str | None:
         server = self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
-        if isinstance(step, Listen):
-            server.probe(step.channel, step.seconds)
         held = self._held
+        if isinstance(step, Listen) and not (held and held.carries_calls):
+            server.probe(step.channel, step.seconds)
         if held and (server is not self._server or held.place != server.pool.place or isinstance(step, Subscribe)):
             self.close()
         self._server, held = server, self._held
@@ -91,7 +106,7 @@ class Session:
                 self._held = held = _Blocker(server.pool, server.pool.borrow_for_wait(connect_until))
             return held.wait(step.keys, step.seconds)
         if held is None or isinstance(held, _Blocker) or isinstance(step, Subscribe):
-            self._held = server.subscriptions.subscribe(step.channel, connect_until)
+            self._held = server.subscriptions.subscribe(step.channel, connect_until, may_merge=self._may_merge)
             return RESUBSCRIBED if isinstance(step, Listen) else None
         if held.is_denied:
             self._pause(min(step.seconds, DENIED_PAUSE))
@@ -133,6 +148,7 @@ class _Blocker(Borrowed[Connection]):
     The client's clock ends a wait: an idle server looks at its timeouts only ten times a second.
     """
 
+    carries_calls = False
     _overdue = 0.0
     """While a reply is due: the moment by which a wait must end, or at which a call was sent."""
 

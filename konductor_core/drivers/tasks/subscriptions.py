@@ -18,6 +18,7 @@ from konductor_core.drivers.failures import no_answer
 if TYPE_CHECKING:
     from konductor_core.drivers.tasks.connection import AsyncConnection
     from konductor_core.drivers.topology.pools import Lender
+    from konductor_core.flows.steps import Answer, Call
 
 __all__ = ["AsyncSubscription", "AsyncSubscriptions"]
 
@@ -25,7 +26,7 @@ __all__ = ["AsyncSubscription", "AsyncSubscriptions"]
 class AsyncSubscription:
     """A subscription to one channel. It `is_denied` if the user may not have it."""
 
-    is_denied = is_withdrawn = False
+    is_denied = is_withdrawn = carries_calls = False
 
     def __init__(self, hub: _Hub, channel: str) -> None:
         self._hub = hub
@@ -59,6 +60,9 @@ class AsyncSubscription:
         if isinstance(message, RedisError):
             raise message
         return message
+
+    async def call(self, _step: Call, _until: float) -> Answer | None:
+        """Return None: the connection of all subscriptions carries no calls."""
 
     def close(self) -> None:
         """Stop listening."""
@@ -146,7 +150,7 @@ class AsyncSubscriptions:
         self._pool = pool
         self._hub: _Hub | None = None
 
-    async def subscribe(self, channel: str, until: float) -> AsyncSubscription:
+    async def subscribe(self, channel: str, until: float, *, may_merge: bool = False) -> AsyncSubscription:  # noqa: ARG002 - as for threads
         """Return a subscription that the server has confirmed. Raises `RedisError`."""
         if self._hub and self._hub.place != self._pool.place:
             self._hub.fail(redis.ConnectionError("another server is the master now"))

@@ -8,6 +8,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 import redis
+from redis._parsers import _RESP3Parser
 
 from konductor_core.drivers.failures import CLOSED, IO_ERRORS, is_full, is_lost, no_answer, normalized
 from konductor_core.drivers.options import certified_name, packed
@@ -68,6 +69,8 @@ class Connection(Pooled):
     _socket: Any = None
     """fakeredis has none."""
     _timeout = inf
+    has_pushes = False
+    """True with RESP 3, where `read` returns messages of channels between the replies to commands."""
 
     def __init__(self, options: Options, target: Target) -> None:
         self.options = options
@@ -119,9 +122,31 @@ class Connection(Pooled):
                 self._limit(seconds)
             if self._socket is None and not self._redis.can_read(self._timeout):
                 raise no_answer()
+            if self.has_pushes:
+                return self._redis.read_response(disconnect_on_error=False, push_request=True)
             return self._redis.read_response(disconnect_on_error=False)
         except IO_ERRORS as error:
             raise normalized(error, self.target) from None
+
+    @property
+    def is_plain(self) -> bool:
+        """True for a connection of redis-py's own classes to a real server."""
+        return self.options.kind is None and self._socket is not None
+
+    def use_resp3(self, seconds: float) -> None:
+        """Switch a plain connection to RESP 3. If this raises, the connection must be closed.
+
+        redis-py chooses the version while connecting, and cannot fall back. Only its parser in Python returns messages
+        of channels in the same way in all its releases.
+        """
+        self.send(("HELLO", "3"), seconds)
+        self._redis.protocol = 3
+        self._redis.set_parser(_RESP3Parser)
+        parser = self._redis._parser  # noqa: SLF001
+        parser.on_connect(self._redis)
+        parser.set_pubsub_push_handler(lambda message: message)  # the default one logs each
+        self.has_pushes = True
+        self.read(seconds)
 
     def _limit(self, seconds: float | None) -> None:
         self._timeout = self.options.timeout if seconds is None else max(MIN_TIMEOUT, seconds)

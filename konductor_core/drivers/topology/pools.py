@@ -24,6 +24,9 @@ __all__ = ["Borrowed", "Lender", "Place", "Pooled", "check_open_files"]
 
 SILENCE: Final = 0.5
 """Seconds without a reply after which idle connections are not trusted either."""
+PROBE_INTERVAL: Final = 5.0
+PROBE_TIMEOUT: Final = 1.0
+"""Seconds between two probes of a server, and the limit for one."""
 KEPT_WHEN_FULL: Final = 2
 """Idle connections that a pool keeps once it was refused one: other processes need the rest."""
 
@@ -92,6 +95,7 @@ class Lender(Generic[C]):
         self.term = 0
         self.latency = 0.0
         """Seconds that the last call took."""
+        self.may_use_resp3 = True
         self.known = False
         """True once the server has accepted a connection of this process."""
 
@@ -112,6 +116,10 @@ class Lender(Generic[C]):
         if not self._idle:  # neither a signal nor another thread comes between this line and the next
             return None
         return self._idle.pop() if newest else self._idle.popleft()
+
+    def borrow_other(self) -> C | None:
+        """Return the idle connection if the pool has just that and the caller's, else None."""
+        return self.borrow_idle() if len(self._all) == 2 else None
 
     def release(self, connection: C) -> None:
         """Take back a connection on which no reply is due."""

@@ -14,6 +14,7 @@ from konductor_core.flows.leases import ENDED, lost_detail
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import ObjectRef
+from konductor_sidecar import hand_over
 from konductor_sidecar.limits import all_in_time, in_time
 from konductor_sidecar.volume import HELD, LOST, RELEASED, Grant, Volume, as_grant, boot_ms, expiry_ms
 
@@ -86,6 +87,10 @@ class Ledger:
         """Losses that are still to be reported to Redis, with their reasons."""
         self.is_loss_final = False
         """True if `on_lost` stops the app, so that a lease that has outlasted an outage still counts as lost."""
+        self.takes_offers = False
+        """True if the keeper was started before the acquire container, which hands its grants over."""
+        self.app_has_exited = False
+        """Once this is true, the next check releases all leases."""
         self._pod_uid = pod_uid
         self._on_lost = on_lost
         self._shown_ms: dict[str, int] = {}
@@ -108,6 +113,8 @@ class Ledger:
     @property
     def interval(self) -> float:
         """Seconds until the next `check`."""
+        if self.takes_offers and not any(held.grant.shown for held in self.held):
+            return hand_over.LOOK_INTERVAL
         shortest = min((each.lease.ttl_ms / 12_000 for each in self.held if each.lease.ttl_ms), default=MAX_INTERVAL)
         return max(MIN_INTERVAL, min(shortest, MAX_INTERVAL))
 
@@ -120,6 +127,8 @@ class Ledger:
         keeper without a startup probe must not wait: a restarted kubelet takes a running one for ready.
         """
         grants = self.volume.read_grants()
+        if self.takes_offers:
+            self.volume.write("", "started")  # the app may start as soon as the keeper has taken any grant
         try:
             for grant in grants:
                 self._adopt(grant, queues=queues)
@@ -134,7 +143,30 @@ class Ledger:
         """Tell the kubelet, and readers of the log, that the pod's leases are kept from now on."""
         self.volume.write("", "started")
         self.volume.write("", "ready")
+        if self.held or not self.takes_offers:
+            self._announce()
+
+    def _announce(self) -> None:
         message(f"keeping {', '.join(each.grant.object for each in self.held) or 'nothing yet'}")
+
+    def _take_offer(self) -> None:
+        """Take over what the acquire container offers. It runs again after its own restart, and in a new sandbox."""
+        grants = hand_over.take(self.volume)
+        if grants is None:
+            return
+        for grant in grants:
+            self._unreported = [loss for loss in self._unreported if loss[0].object != grant.object]
+            earlier = [held for held in self.entries if held.grant.shown and held.grant.object == grant.object]
+            if any((held.state, held.grant.token) == (HELD, grant.token) for held in earlier):
+                continue
+            for held in earlier:
+                held.state = RELEASED  # Redis has ended it, and no running app relies on it
+                self.entries.remove(held)
+            self.volume.show_state(grant, HELD)
+            self._keep(grant, self._confirm(grant))
+        self.save()
+        if grants:
+            self._announce()
 
     def _adopt(self, grant: Grant, *, queues: bool) -> None:
         """Take over a grant of the acquire container or of an earlier keeper.
@@ -187,6 +219,7 @@ class Ledger:
 
     def check(self) -> None:
         """Write changed expiries to the volume, confirm leases without expiry, report losses to Redis."""
+        self._follow_pod()
         moved = False
         for held in self.held:
             if held.lease.ttl_ms == 0:
@@ -211,6 +244,14 @@ class Ledger:
         lost = [each for each in self.entries if each.state == LOST and not each.grant.shown]
         for held in lost[:-MAX_LOST]:
             self.entries.remove(held)
+
+    def _follow_pod(self) -> None:
+        """Take over what the acquire container offers, and release everything once the app has exited."""
+        if self.takes_offers:
+            self._take_offer()
+        if self.app_has_exited and self.held:
+            message("the pod's own containers have exited")
+            self.release_all(CALL_TIMEOUT)
 
     def _show_presence(self) -> None:
         """Tell the controller that the pod still works, in case that it is deleted by force."""

@@ -14,7 +14,7 @@ from konductor_core.values import process
 from konductor_sidecar.api.http import HttpServer
 from konductor_sidecar.api.ledger import ApiLedger
 from konductor_sidecar.api.routes import Routes
-from konductor_sidecar.keeper import RELEASE_TIMEOUT, reap
+from konductor_sidecar.keeper import RELEASE_TIMEOUT, Task, reap
 from konductor_sidecar.losses import react
 from konductor_sidecar.tasks import end
 from konductor_sidecar.volume import Volume, root
@@ -22,7 +22,7 @@ from konductor_sidecar.volume import Volume, root
 __all__ = ["keep"]
 
 
-async def keep(on_lost: str, *, loopback: bool, queues: bool, namespace: str | None = None) -> None:
+async def keep(task: Task, *, loopback: bool) -> None:
     """Do what `keeper.keep` does, and serve the API. Raises also if that cannot be served."""
     stop, calls = asyncio.Event(), asyncio.Event()
     _handle_signals(stop)
@@ -30,10 +30,9 @@ async def keep(on_lost: str, *, loopback: bool, queues: bool, namespace: str | N
     volume.remove("ready")
     async with AsyncKonductor(settings=Settings.load()) as k:
         k.driver.claims = False  # the API and the volume tell when a lease ends
-        ledger = ApiLedger(k, volume, uid, partial(react, on_lost, uid), calls.set)
-        ledger.host = k.in_namespace(namespace or k.namespace)
-        ledger.is_loss_final = on_lost == "signal"
-        keeping = asyncio.create_task(_keep(ledger, calls, loopback=loopback, queues=queues))
+        ledger = ApiLedger(k, volume, uid, partial(react, task.on_lost, uid), calls.set)
+        task.assign(ledger, uid, partial(asyncio.get_running_loop().call_soon_threadsafe, calls.set))
+        keeping = asyncio.create_task(_keep(ledger, calls, loopback=loopback, queues=task.queues))
         stopping = asyncio.create_task(stop.wait())
         await asyncio.wait({keeping, stopping}, return_when=asyncio.FIRST_COMPLETED)
         volume.remove("ready")

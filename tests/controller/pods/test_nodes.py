@@ -6,7 +6,8 @@ from base64 import b64encode
 import pytest
 
 from konductor_core.controller.pods import pulse
-from konductor_core.controller.watches.containers import Containers, may_restart
+from konductor_core.controller.watches.containers import Containers
+from konductor_core.pods.restarts import may_restart
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import EVENTS, NODES

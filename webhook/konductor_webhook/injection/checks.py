@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.pods.annotations import ARRIVES, RUN_DIRECTORY, Annotation
+from konductor_core.pods.restarts import may_restart
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import SECOND, to_text
 from konductor_core.values.identity import Kind
@@ -34,7 +35,22 @@ def check_pod(wanted: Coordination, spec: Json) -> None:
             f"annotation {Annotation.WAIT_MODE} 'schedule' cannot hold back a pod that names its node: "
             "take out spec.nodeName, or use init"
         )
+    if wanted.early_release:
+        _check_early_release(spec)
     _check_volume(spec)
+
+
+def _check_early_release(spec: Json) -> None:
+    if spec.get("restartPolicy") != "Never" or may_restart(spec):
+        raise InvalidInput(
+            f"annotation {Annotation.EARLY_RELEASE} would let a restarted container run without its leases: "
+            "use restartPolicy Never without restart rules, or leave it out"
+        )
+    if spec.get("hostPID") or spec.get("shareProcessNamespace") is False:
+        raise InvalidInput(
+            f"annotation {Annotation.EARLY_RELEASE} needs the pod's processes in a namespace of their own that they "
+            "share: leave out spec.hostPID and spec.shareProcessNamespace, or the annotation"
+        )
 
 
 _OS_LABELS: Final = ("kubernetes.io/os", "beta.kubernetes.io/os")

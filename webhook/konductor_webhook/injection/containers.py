@@ -67,7 +67,7 @@ _PROBE: Final = {
     "failureThreshold": 60,
 }
 _HOOK: Final = {"postStart": {"exec": {"command": [PROGRAM, "ready", "--wait"]}}}
-"""The kubelet starts no further container before this hook has ended. A probe would wait for its next period."""
+"""Holds back the app of a pod without an acquire until the API listens. A probe would wait for its next period."""
 
 REGISTRY: Final = "ghcr.io/konductor"
 """The registry of Konductor's images; `make generate` copies it from the chart's `image.registry`."""
@@ -118,7 +118,8 @@ class Builder:
     """Creates the containers of one pod, each with `environment` and `resources`.
 
     A `user` of None leaves it to the image or the pod. `token` is that of `token_mounts`. An image without
-    `is_current` may be of an earlier release, and gets none of the newer options.
+    `is_current` may be of an earlier release, and gets none of the newer options. `app` has the names of the pod's own
+    containers.
     """
 
     wanted: Coordination
@@ -129,6 +130,12 @@ class Builder:
     host_network: bool
     token: Sequence[Json] = ()
     is_current: bool = True
+    app: Sequence[str] = ()
+
+    @property
+    def hands_over(self) -> bool:
+        """True if the keeper starts before the acquire, whose end then holds back the app: no hook or probe does."""
+        return self.is_current and self.wanted.keeper and bool(self.wanted.acquires)
 
     def wait(self, waits: Sequence[Wait]) -> dict[str, Any]:
         """Return the container that waits for one object after the other. The first one names it."""
@@ -155,18 +162,25 @@ class Builder:
             args += ["--namespace", wanted.acquire_namespace]
         for wait in after:
             args += ["--after", wait.id, "forever" if wait.timeout_ms is None else to_text(wait.timeout_ms)]
+        if self.hands_over:
+            args += ["--hand-over"]
         return self._container(f"{PREFIX}acquire", "acquire", *args)
 
     def keeper(self) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
-        args = ["--on-lost", self.wanted.on_lost, *(["--no-wait"] if self.is_current else [])]
+        args = ["--on-lost", self.wanted.on_lost]
+        start: Json = {"startupProbe": _PROBE}
+        if self.hands_over:
+            args, start = [*args, "--before-acquire"], {}
+            args += [f"--release-after={name}" for name in self.app if self.wanted.early_release]
+        elif self.is_current:
+            args, start = [*args, "--no-wait"], {"lifecycle": _HOOK}
         if self.wanted.acquire_namespace:
             args += ["--namespace", self.wanted.acquire_namespace]
         if self.wanted.api:
             args += ["--api"]
             if self.host_network:  # other pods on the node can reach its loopback
                 args += ["--no-loopback"]
-        start = {"lifecycle": _HOOK} if self.is_current else {"startupProbe": _PROBE}
         return {**self._container(KEEPER, "keep", *args), "restartPolicy": "Always", **start}
 
     def idle(self) -> dict[str, Any]:

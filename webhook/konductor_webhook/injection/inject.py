@@ -3,7 +3,7 @@
 A pod with annotations gets
 
 - its waits as init containers, or with `wait-mode: schedule` a scheduling gate;
-- after its own init containers: the acquire, the keeper as a native sidecar, the arrivals on start;
+- after its own init containers: the keeper as a native sidecar, the acquire, the arrivals on start;
 - in all its containers: variables for the identity, and with a keeper the shared volume;
 - in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
 
@@ -147,8 +147,11 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
         is_current=wanted.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image),
+        app=[container["name"] for container in named(spec, "containers", "spec.")],
     )
     found = [*doubted, *warnings_about(wanted, spec)]
+    if wanted.early_release and not builder.is_current:
+        found.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
     if wanted.adds_containers:
         found += [*raised, *mesh_warnings(metadata, spec, defaults), *dns_warnings(spec, defaults.redis_service)]
     injected = _with_volumes(_with_containers(connected, builder))
@@ -262,7 +265,7 @@ def _with_containers(spec: Json, builder: Builder) -> Json:
         gates = items(spec, "schedulingGates", "spec.")
         if not any(gate.get("name") == SCHEDULING_GATE for gate in gates):
             changed["schedulingGates"] = [*gates, {"name": SCHEDULING_GATE}]
-    if wanted.on_lost == "signal":
+    if wanted.on_lost == "signal" or (wanted.early_release and builder.hands_over):
         changed["shareProcessNamespace"] = True
     return {**spec, **changed}
 
@@ -288,6 +291,7 @@ def _added(builder: Builder, *, adjacent: bool) -> tuple[list[Json], list[Json]]
         before.append(builder.wait(waits))
         waits = []
     after: list[Json] = [builder.acquire(waits)] if wanted.acquires else []
-    after += [builder.keeper()] if wanted.keeper else []
+    if wanted.keeper:
+        after.insert(0 if builder.hands_over else len(after), builder.keeper())
     after += [builder.arrive(arrive) for arrive in starting.values()]
     return before, after

@@ -72,10 +72,15 @@ def are_adjacent(spec: Json, first: Sequence[str]) -> bool:
 def is_earlier_injection(spec: Json, image: str) -> bool:
     """Return whether an earlier release may have added containers, as to a pod from a backup. They keep their image."""
     ours = {each["name"]: each for each in named(spec, "initContainers", "spec.") if is_ours(each)}
-    if keeper := ours.get(f"{PREFIX}keeper"):
-        return "startupProbe" in keeper
     acquire = ours.get(f"{PREFIX}acquire")
-    return acquire is not None and acquire.get("image") != image and "--after" not in acquire.get("args", ())
+    if keeper := ours.get(f"{PREFIX}keeper"):
+        order = list(ours.values())
+        return "startupProbe" in keeper or acquire in order[: order.index(keeper)]
+    return (
+        acquire is not None
+        and acquire.get("image") != image
+        and {"--after", "--hand-over"}.isdisjoint(acquire.get("args", ()))
+    )
 
 
 def _ends(own: Sequence[Json], first: Sequence[str]) -> tuple[frozenset[str], frozenset[str]]:

@@ -39,7 +39,10 @@ def within_pod(
         amount = chosen[name]
         limit = min(amount.limit, str(maxima.get(name, amount.limit)), key=size_of)
         # Without a request, the API server gives the pod that of its own containers.
-        room = size_of(requests.get(name, 0)) - _requested(spec, name, limits, beside_app=has_sidecar)
+        whole = size_of(requests.get(name, 0))
+        room = whole - _requested(spec, name, limits, beside_app=has_sidecar)
+        if has_sidecar:  # the keeper also runs beside another added container
+            room = min(room, (whole - _requested(spec, name, limits, beside_app=False)) // 2)
         request = min(amount.request, limit, _quantity(name, max(0, room)), key=size_of)
         chosen[name] = replace(amount, request=request, limit=limit)
         if ratio := size_of(limits.ratio.get(name)):

@@ -1,0 +1,140 @@
+"""A keeper that starts before the acquire: the app never starts without a lease that is being renewed."""
+
+import signal
+
+import pytest
+
+from konductor_sidecar import hand_over
+from konductor_sidecar.app_exit import AppProcesses
+from konductor_sidecar.volume import Grant, Volume
+from tests.sidecar.running import UID
+from tests.support.servers import until
+
+ACQUIRE = ("acquire", "semaphore/load", "--hand-over")
+KEEPERS = [("--before-acquire",), ("--before-acquire", "--api", "--no-loopback")]
+
+
+def holders(pod):
+    return [holder.holder for holder in pod.k.semaphore("load").status().holders]
+
+
+def renews(pod):
+    before = pod.k.semaphore("load").status().counters["renewals"]
+    until(lambda: pod.k.semaphore("load").status().counters["renewals"] > before, "the keeper renews")
+
+
+@pytest.mark.parametrize("options", KEEPERS)
+def test_the_keeper_takes_the_grant_of_a_waiter_and_releases_it_at_its_end(pod, options):
+    other = pod.k.semaphore("load").acquire(holder="other")
+    keeper, acquire = pod.keep(*options), pod.start(*ACQUIRE, "--ttl", "3s")
+    until(lambda: pod.k.semaphore("load").status().waiting, "it waits")
+    other.release()
+    assert acquire.end().code == 0
+    renews(pod)
+    assert (pod.grant("load", "token"), pod.grant("load", "state")) == (str(pod.token("load")), "held")
+    assert keeper.end(signal.SIGTERM).code == 0
+    assert holders(pod) == []
+
+
+@pytest.mark.parametrize("keeper", ["not started", "killed", "frozen"])
+def test_without_a_keeper_the_acquire_neither_ends_nor_keeps_its_permits(pod, keeper):
+    if keeper != "not started":
+        first = pod.keep(*KEEPERS[0])
+        first.process.send_signal(signal.SIGKILL if keeper == "killed" else signal.SIGSTOP)
+    acquire = pod.start(*ACQUIRE, "--ttl", "1s")
+    until(lambda: "released" in [event.type for event in pod.k.semaphore("load").events()], "it gives them back")
+    other = pod.k.semaphore("load").acquire(holder="other", timeout=0)
+    if keeper == "frozen":
+        first.process.send_signal(signal.SIGCONT)
+    else:
+        pod.start("keep", *KEEPERS[0])
+    until(lambda: pod.k.semaphore("load").status().waiting, "it queues again")
+    assert acquire.process.poll() is None
+    other.release()
+    assert acquire.end().code == 0
+    renews(pod)
+
+
+def test_a_keeper_that_is_killed_after_the_hand_over_continues_under_the_same_token(pod):
+    keeper = pod.keep(*KEEPERS[0])
+    assert pod.run(*ACQUIRE, "--ttl", "10s").code == 0
+    token = pod.token("load")
+    keeper.end(signal.SIGKILL)
+    pod.start("keep", *KEEPERS[0])
+    renews(pod)
+    assert pod.token("load") == token
+
+
+def test_a_lease_that_ends_while_the_keeper_is_down_is_lost_and_not_acquired_again(pod):
+    keeper = pod.keep(*KEEPERS[0])
+    assert pod.run(*ACQUIRE).code == 0
+    keeper.end(signal.SIGKILL)
+    pod.k.semaphore("load").force_release("load-1")
+    pod.start("keep", *KEEPERS[0])
+    until(lambda: pod.grant("load", "state") == "lost", "the app is told")
+    assert holders(pod) == []
+
+
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_an_acquire_that_runs_again_hands_over_again(pod, has_ended):
+    keeper = pod.keep(*KEEPERS[0])
+    assert pod.run(*ACQUIRE, "--ttl", "3s").code == 0
+    token = pod.token("load")
+    if has_ended:
+        pod.k.semaphore("load").force_release("load-1")
+        until(lambda: pod.grant("load", "state") == "lost", "it is lost")
+    assert pod.run(*ACQUIRE, "--ttl", "3s").code == 0
+    renews(pod)
+    assert (pod.token("load") > token, pod.grant("load", "state")) == (has_ended, "held")
+    assert keeper.end(signal.SIGTERM).code == 0
+    assert holders(pod) == []
+
+
+@pytest.mark.parametrize("end, code", [("timeout", 3), ("deletion", 143)])
+def test_a_wait_that_ends_leaves_nothing_behind(pod, end, code):
+    pod.k.semaphore("load").acquire(holder="other")
+    keeper, acquire = pod.keep(*KEEPERS[0]), pod.start(*ACQUIRE, *(["--timeout", "200ms"] * (end == "timeout")))
+    if end == "deletion":
+        until(lambda: pod.k.semaphore("load").status().waiting, "it waits")
+        acquire.process.terminate()
+    assert (acquire.end().code, keeper.end(signal.SIGTERM).code) == (code, 0)
+    assert (holders(pod), pod.k.semaphore("load").status().waiting) == (["other"], 0)
+
+
+def test_a_withdrawn_offer_cannot_be_taken(tmp_path):
+    volume = Volume(str(tmp_path))
+    assert not hand_over.offer(volume, [Grant("mutex/m", "p", 1, 7, 1, 1, "boot")], 0)
+    assert (hand_over.take(volume), volume.read_grants()) == (None, [])
+
+
+def process(proc, pid, container, uid=UID):
+    (proc / str(pid)).mkdir()
+    mount = f"1 2 8:1 /var/lib/kubelet/pods/{uid}/containers/{container}/1f /dev/termination-log rw - ext4 /dev/sda rw"
+    (proc / str(pid) / "mountinfo").write_text(mount + "\n")
+    (proc / str(pid) / "environ").write_text("")
+
+
+@pytest.mark.parametrize(
+    "steps, verdicts",
+    [
+        ("", "n"),
+        ("+a -a", "nn"),  # the other one has not started
+        ("+a +b -a -b", "nnny"),
+        ("+a -a +b -b", "nnny"),
+        ("+a +b +sidecar -a -b", "nnnny"),
+        ("+a +b hide-a -b -a", "nnnny"),
+        ("+a +b +a2 -a -b -a2", "nnnnny"),
+    ],
+)
+def test_the_app_has_exited_when_each_container_was_seen_and_none_is_left(tmp_path, steps, verdicts):
+    app, pids, seen = AppProcesses(UID, ["a", "b"], tmp_path), {"a": 10, "a2": 11, "b": 20, "sidecar": 30}, ""
+    process(tmp_path, 5, "a", uid="of-another-pod")
+    for step in steps.split() or ["look"]:
+        if step.startswith("+"):
+            process(tmp_path, pids[step[1:]], step[1:].rstrip("2"))
+        elif step.startswith("-"):
+            (tmp_path / str(pids[step[1:]])).rename(tmp_path / f"gone{step}")
+        elif step == "hide-a":
+            (tmp_path / "10" / "mountinfo").unlink()
+        seen += "y" if app.have_exited() else "n"
+    assert seen == verdicts
