@@ -13,11 +13,12 @@ import contextlib
 import random
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
-from benchmarks import large_cluster, report
+from benchmarks import large_cluster, last_release, new_leader, report
 from benchmarks.figures import Line, Target, at_most, line
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import resource_of
@@ -155,15 +156,23 @@ def main() -> int:
     """Run, and print the report. The exit code is 0 even if a target is missed."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.controller", description=__doc__.partition("\n")[0])
     parser.add_argument("--quick", action="store_true", help="fewer rounds: for a look, not for a verdict")
+    parser.add_argument("--only", choices=("controller", "new leader", "large cluster"), help="one of the tables")
     parser.add_argument("--server", choices=("redis", "valkey"), default="redis")
     parser.add_argument("--docs", action="store_true", help="put the results into docs/performance.md, too")
     arguments = parser.parse_args()
-    for name, part in (("controller", measure), ("large cluster", large_cluster.measure)):
-        load = report.load()
-        text = f"{load}\n\n{report.table(run(arguments.server, part, quick=arguments.quick))}"
-        print(text)
-        if arguments.docs:
-            report.insert(name, text)
+    with last_release.pythons() as pythons:
+        leaders = [partial(new_leader.measure, version=name, python=python) for name, python in pythons.items()]
+        tables: dict[str, list[Any]] = {
+            "controller": [measure],
+            "new leader": leaders,
+            "large cluster": [large_cluster.measure],
+        }
+        for name in [arguments.only] if arguments.only else tables:
+            load = report.load()
+            lines = [figure for part in tables[name] for figure in run(arguments.server, part, quick=arguments.quick)]
+            print(text := f"{load}\n\n{report.table(lines)}")
+            if arguments.docs:
+                report.insert(name, text)
     return 0
 
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from tests.controller.program import Process
 
-__all__ = ["measure"]
+__all__ = ["PATIENCE", "fill", "is_done", "measure"]
 
 OBJECTS: Final = 5_000
 MORE_OBJECTS: Final = 7_000
@@ -44,9 +44,9 @@ async def measure(url: str, directory: Path, *, quick: bool) -> list[Line]:
         stage.api.continues = True
         for number in range(IN_NAMESPACES):
             await stage.api.add(NAMESPACES, f"team-{number}")
-        _fill(stage, range(objects))
+        fill(stage, range(objects))
         async with process(stage, directory / "one") as one:
-            await eventually(lambda: _is_done(one, objects), "all objects are reconciled", PATIENCE)
+            await eventually(lambda: is_done(one, objects), "all objects are reconciled", PATIENCE)
             await _calm(stage)
             rest = await _rest(one, 20 if quick else 60, f"{objects:,} objects in {IN_NAMESPACES} namespaces")
             foreign = await _pod_changes(stage, one, {}, CHANGES)
@@ -57,24 +57,24 @@ async def measure(url: str, directory: Path, *, quick: bool) -> list[Line]:
                 rest,
                 Line(f"memory of the controller with {objects:,} objects", one.memory(), "MB"),
             ]
-            _fill(stage, range(objects, objects + more))
+            fill(stage, range(objects, objects + more))
             async with process(stage, directory / "two") as two:
                 await eventually(two.is_ready, "another replica stands by", PATIENCE)
                 one.process.send_signal(signal.SIGTERM)
-                figures += await _take_over(two, objects + more)
+                figures += await _take_over(two, objects + more, more)
     return figures
 
 
-def _fill(stage: Stage, numbers: range) -> None:
+def fill(stage: Stage, numbers: range, namespaces: int = IN_NAMESPACES) -> None:
     """Put semaphores into the API, evenly in namespaces. Watches do not announce them, but new lists have them."""
     for number in numbers:
-        metadata: dict[str, Any] = {"name": f"s-{number}", "namespace": f"team-{number % IN_NAMESPACES}"}
+        metadata: dict[str, Any] = {"name": f"s-{number}", "namespace": f"team-{number % namespaces}"}
         metadata |= {"uid": f"uid-{number}", "generation": 1, "resourceVersion": "1"}
         body = {"apiVersion": API_VERSION, "kind": "Semaphore", "metadata": metadata, "spec": {"permits": 3}}
         stage.api.objects[resource_of(Kind.SEMAPHORE), metadata["namespace"], metadata["name"]] = body
 
 
-async def _is_done(controller: Process, objects: int) -> bool:
+async def is_done(controller: Process, objects: int) -> bool:
     """Tell if a replica leads, knows all objects, and has nothing left to do."""
     code, text = await controller.get("/status")
     if code != 200:
@@ -114,14 +114,14 @@ async def _rest(controller: Process, seconds: float, what: str) -> Line:
     return Line(f"CPU for {what} at rest", used * 100, "% of a core", None, at_most(1))
 
 
-async def _take_over(controller: Process, objects: int) -> Iterator[Line]:
+async def _take_over(controller: Process, objects: int, new: int) -> Iterator[Line]:
     """Ask for the health of a replica until it has worked through all objects."""
     began, failed = monotonic(), 0
-    while not await _is_done(controller, objects):
+    while not await is_done(controller, objects):
         failed += (await controller.get("/healthz"))[0] != 200
         await asyncio.sleep(0.2)
     took = monotonic() - began
-    what = f"a new leader with {objects:,} objects"
+    what = f"a new leader with {objects:,} objects, {new:,} of them never reconciled"
     return iter(
         (
             Line(f"{what}: until all are checked", took, "s"),

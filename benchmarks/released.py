@@ -2,25 +2,18 @@
 
 from __future__ import annotations
 
-import io
 import subprocess
-import sys
-import tempfile
-import zipfile
 from contextlib import ExitStack
 from functools import partial
-from pathlib import Path
 from typing import Final
 
 from benchmarks.figures import Line, at_least, line, ratios
 from benchmarks.harness import NAMESPACE, Place, interleave
+from benchmarks.last_release import PRESENT, RELEASE, pythons
 
 __all__ = ["TITLE", "run"]
 
 TITLE: Final = "Acquire and release, beside the last release"
-ROOT: Final = Path(__file__).resolve().parent.parent
-RELEASE: Final = "76ed8dc"
-OURS: Final = "the present code"
 PAIRS: Final = 100
 """Pairs in a round."""
 
@@ -38,29 +31,30 @@ for _ in sys.stdin:
         semaphore.acquire().release()
     print(flush=True)
 """
-"""Imports the code of its working directory, and does one round for each line that it reads."""
+"""Does one round for each line that it reads."""
 
 
 def run(place: Place) -> list[Line]:
     """Let a process of each version take turns, with hiredis and without, as in the images."""
-    archive = subprocess.check_output(["git", "archive", "--format=zip", RELEASE, "konductor_core"], cwd=ROOT)
-    with tempfile.TemporaryDirectory() as folder:
-        zipfile.ZipFile(io.BytesIO(archive)).extractall(folder)
-        return [each for parser in ("with", "without") for each in _compare(place, Path(folder), parser)]
+    with pythons() as commands:
+        return [figure for parser in ("with", "without") for figure in _compare(place, commands, parser)]
 
 
-def _compare(place: Place, released: Path, parser: str) -> list[Line]:
+def _compare(place: Place, commands: dict[str, list[str]], parser: str) -> list[Line]:
     with ExitStack() as stack:
         workers = {}
-        for number, (name, folder) in enumerate({OURS: ROOT, RELEASE: released}.items()):
-            command = [sys.executable, "-c", _WORKER, place.url, f"x{number}", parser]
-            process = subprocess.Popen(command, cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        for number, (name, python) in enumerate(commands.items()):
+            command = [*python, "-c", _WORKER, place.url, f"x{number}", parser]
+            process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
             workers[name] = partial(_round, stack.enter_context(process))
         seconds = interleave(workers, rounds=place.options.rounds(200, 40), each=1)
     return [
         *(line(f"{name}, {parser} hiredis", [each / PAIRS * 1e6 for each in seconds[name]], "µs") for name in seconds),
         line(
-            f"speed of {OURS} / {RELEASE}, {parser} hiredis", ratios(seconds[RELEASE], seconds[OURS]), "", at_least(0.9)
+            f"speed of {PRESENT} / {RELEASE}, {parser} hiredis",
+            ratios(seconds[RELEASE], seconds[PRESENT]),
+            "",
+            at_least(0.9),
         ),
     ]
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from redis.asyncio import Redis
 
-from benchmarks.figures import Line, line, ratios
+from benchmarks.figures import Line, at_least, line, ratios
 from benchmarks.harness import NAMESPACE, Place, interleave
 from benchmarks.peers import EVAL, LOCK, PY_LOCK, TTL, eval_semaphore, python_redis_lock
 from konductor_core import AsyncKonductor
@@ -32,7 +32,7 @@ def run(place: Place) -> list[Line]:
     seconds = _in_threads(place, rounds) | _in_tasks(place, rounds)
     lines = [line(name, [each * 1e6 for each in times], "µs") for name, times in seconds.items()]
     for name, peer in ((OURS, PY_LOCK), (ASYNC + OURS, ASYNC + PY_LOCK)):
-        lines.append(line(f"speed of {name} / {PY_LOCK}", ratios(seconds[peer], seconds[name])))
+        lines.append(line(f"speed of {name} / {PY_LOCK}", ratios(seconds[peer], seconds[name]), "", at_least(0.85)))
     return lines
 
 

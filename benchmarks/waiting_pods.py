@@ -2,9 +2,9 @@
 
     python -m benchmarks.waiting_pods [--quick] [--docs]
 
-One wait is that of a pod's container, and tells how many connections each has. The others are clients in asyncio, which
-have as many, so that a process runs thousands of them. The limit of open files of this machine bounds their number:
-`ulimit -Hn`. The figures for more pods are calculated from those of one.
+Each pod is a thread with a client of its own, which has the connections of a pod's container. The limit of open files of
+this machine bounds their number: `ulimit -Hn`. The figures for more pods are calculated from those of one. The last
+release runs after the present code, on a server of its own.
 
 The waits are on Valkey, which the chart installs. That of the wheel has no TLS, so another server shows what this adds.
 """
@@ -12,8 +12,6 @@ The waits are on Valkey, which the chart installs. That of the wheel has no TLS,
 from __future__ import annotations
 
 import argparse
-import asyncio
-import os
 import re
 import resource
 import socket
@@ -24,30 +22,26 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 from time import monotonic, sleep
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import yaml
 
 from benchmarks import report
-from benchmarks.crew import Crew
 from benchmarks.figures import Line, at_most
-from konductor_core import AsyncKonductor, Konductor
+from benchmarks.last_release import PRESENT, pythons
+from konductor_core import Konductor
 from konductor_core.controller.tenants.quotas import BASE as BASE_PART
 from konductor_core.controller.tenants.quotas import PRESSURE
-from konductor_core.drivers.topology.pools import PROBE_INTERVAL
 from tests.controller.program import cpu_seconds, resident_mb
 from tests.deploy.rendering import BASE
 from tests.support.servers import Server, until
 from tests.support.topologies import TlsServer
 
-if TYPE_CHECKING:
-    from multiprocessing.connection import Connection
-
 __all__ = ["measure"]
 
 PODS: Final = 30_000
 CONNECTIONS: Final = 2
-"""Connections of a client that waits: one to listen or block on, and one for its heartbeats."""
+"""Connections of a client at the start of its wait: one to listen on, and one for its calls."""
 RESERVED: Final = 200
 """Open files that Redis keeps for itself, and some for this benchmark."""
 PROCESSES: Final = 3
@@ -60,37 +54,24 @@ LIMIT_MB: Final = 4_295
 """The memory limit of the container."""
 
 
-def _wait(pipe: Connection, url: str, count: int) -> None:
-    """Wait with this many clients, and tell when the last one has gone on."""
+_PODS: Final = f"""
+import sys, threading, time
+from konductor_core import Konductor
 
-    async def wait_for_all() -> None:
-        async with asyncio.TaskGroup() as waits:
-            for number in range(count):
-                waits.create_task(wait_as(f"pod-{number}"))
-                await asyncio.sleep(0.001)
+def wait(holder):
+    with Konductor(sys.argv[1], namespace="{NAMESPACE}", holder=holder) as k:
+        k.barrier("{BARRIER}").wait()
 
-    async def wait_as(holder: str) -> None:
-        async with AsyncKonductor(url, namespace=NAMESPACE, holder=holder) as k:
-            await k.barrier(BARRIER).wait()
-
-    asyncio.run(wait_for_all())
-    pipe.send(monotonic())
-
-
-def _connections(server: Server) -> int:
-    """Return the connections that the waiting container of a pod has: the webhook adds it to pods."""
-    settings = {"KONDUCTOR_REDIS_URL": server.url, "KONDUCTOR_NAMESPACE": NAMESPACE, "KONDUCTOR_POD_NAME": "one"}
-    command = [str(Path(sys.executable).parent / "konductor-sidecar"), "wait", f"barrier/{BARRIER}"]
-    with (
-        server.client() as admin,
-        subprocess.Popen(command, env={**os.environ, **settings}, stderr=subprocess.DEVNULL) as pod,
-    ):
-        before = len(admin.client_list())
-        until(lambda: any(each["sub"] != "0" for each in admin.client_list()), "it waits")
-        sleep(PROBE_INTERVAL)  # it then probes the server, too
-        found = len(admin.client_list()) - before
-        pod.terminate()
-    return found
+threading.stack_size(262_144)
+threads = [threading.Thread(target=wait, args=(f"pod-{{number}}",)) for number in range(int(sys.argv[2]))]
+for thread in threads:
+    thread.start()
+    time.sleep(0.002)
+for thread in threads:
+    thread.join()
+print(time.monotonic())
+"""
+"""Waits with so many clients, and prints when the last one has gone on."""
 
 
 def _settings() -> dict[str, str]:
@@ -116,39 +97,45 @@ def _tls_mb(count: int) -> float:
             return (resident_mb(server.pid) - before - counted) / count
 
 
-def measure(server: Server, pods: int) -> list[Line]:
-    """Let pods wait for a barrier, and open it."""
-    base, connections = resident_mb(server.pid), _connections(server)
-    with (
-        server.client() as admin,
-        Konductor(server.url, namespace=NAMESPACE) as k,
-        Crew(PROCESSES, _wait, server.url, pods // PROCESSES) as crew,
-    ):
+def measure(server: Server, pods: int, version: str, python: list[str], tls_mb: float) -> list[Line]:
+    """Let pods of a version wait for a barrier, and open it. TLS adds `tls_mb` to each connection."""
+    base, pods = resident_mb(server.pid), pods // PROCESSES * PROCESSES
+    with server.client() as admin, Konductor(server.url, namespace=NAMESPACE) as k, ExitStack() as stack:
         barrier = k.barrier(BARRIER)
         barrier.define(1)
-        pods = pods // PROCESSES * PROCESSES
+        others, command = admin.info()["connected_clients"], [*python, "-c", _PODS, server.url, str(pods // PROCESSES)]
+        processes = [stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE)) for _ in range(PROCESSES)]
+        for process in processes:
+            stack.callback(process.kill)
         until(lambda: barrier.status().waiting == pods, "all wait", timeout=600, interval=0.5)
         sleep(SETTLE)
         used, began = cpu_seconds(server.pid), monotonic()
         sleep(SETTLE)
         used = (cpu_seconds(server.pid) - used) / (monotonic() - began)
         info = admin.info()
-        waiting_mb = (resident_mb(server.pid) - base) / pods
+        connections = (info["connected_clients"] - others) / pods
+        pod_mb = (resident_mb(server.pid) - base) / pods + connections * tls_mb
         opened = monotonic()
         barrier.arrive()
-        last = max(crew.hear()) - opened
+        last = max(float(process.communicate()[0]) for process in processes) - opened
+    if version != PRESENT:
+        return [
+            Line(f"{version}: connections of a pod", connections),
+            Line(f"{version}: memory for a pod", pod_mb * 1000, "KB"),
+        ]
     counted_mb = info["mem_clients_normal"] / pods / 1e6
     maxclients, share = (int(str(server.options[name]).rstrip("%")) for name in ("maxclients", "maxmemory-clients"))
     room_mb = info["maxmemory"] * BASE_PART * share / 100 / 1e6
-    whole_mb = base + PODS * (waiting_mb + connections * _tls_mb(min(TLS_SAMPLE, pods)))
+    extrapolated = f"extrapolated to {PODS:,} pods"
     return [
-        Line("connections of a waiting pod", connections),
         Line(f"{pods:,} waiting pods: CPU of Redis", used * 100, "% of a core"),
         Line("… connections that Redis has closed to save memory", info["evicted_clients"], "", None, at_most(0)),
         Line("… from the opening of their barrier until the last one continues", last, "s"),
-        Line(f"{PODS:,} waiting pods: connections", connections * PODS, "", None, at_most(PRESSURE * maxclients)),
-        Line("… memory of connections, which Redis limits", counted_mb * PODS, "MB", None, at_most(room_mb)),
-        Line("… memory of Redis, with TLS", whole_mb, "MB", None, at_most(LIMIT_MB)),
+        Line("connections of a pod", connections),
+        Line("memory of Redis for a pod, with TLS", pod_mb * 1000, "KB", None, at_most(50)),
+        Line(f"{extrapolated}: connections", connections * PODS, "", None, at_most(PRESSURE * maxclients)),
+        Line(f"{extrapolated}: memory that Redis limits", counted_mb * PODS, "MB", None, at_most(room_mb)),
+        Line(f"{extrapolated}: memory of Redis", base + PODS * pod_mb, "MB", None, at_most(LIMIT_MB)),
     ]
 
 
@@ -162,8 +149,12 @@ def main() -> int:
     _, files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
     pods = 1_000 if arguments.quick else min(PODS, (files - RESERVED) // CONNECTIONS)
-    with Server("valkey", Path(tempfile.mkdtemp(prefix="konductor-")), options=_settings()) as server:
-        text = f"{load}\n\n{report.table(measure(server, pods))}"
+    tls_mb, lines = _tls_mb(min(TLS_SAMPLE, pods)), []
+    with pythons() as commands:
+        for version, python in commands.items():
+            with Server("valkey", Path(tempfile.mkdtemp(prefix="konductor-")), options=_settings()) as server:
+                lines += measure(server, pods, version, python, tls_mb)
+    text = f"{load}\n\n{report.table(lines)}"
     print(text)
     if arguments.docs:
         report.insert("waiting pods", text)

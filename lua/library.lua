@@ -29,6 +29,7 @@
 --@include lib/turns
 --@include lib/finish
 --@include lib/permit_lifecycle
+--@include lib/shortcuts
 --@include permit_release
 --@include permit_renew
 --@include permit_cancel

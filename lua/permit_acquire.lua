@@ -25,6 +25,7 @@
 --@import places: stands_in
 --@import requests: forget_waiter, leave_queue, read_request
 --@import shares: shares
+--@import shortcuts: acquire_shortcut
 --@import turns: serve
 
 -- Opens the objects of a request, and creates the keys among them.
@@ -345,4 +346,4 @@ operation('permit_acquire', GROWS, function()
     reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
   end
   return reply
-end)
+end, acquire_shortcut)

@@ -12,6 +12,7 @@
 --@import permits: conclude, return_lease
 --@import requests: forget_waiter
 --@import retries: recall, remember
+--@import shortcuts: release_shortcut
 
 -- Frees the holder's lease; with a token, only the lease that has it. Returns the code of the reply, or nil if there is
 -- no such lease.
@@ -61,4 +62,4 @@ operation('permit_release', FREES, function()
     announce(object)
   end
   return {code, -1}
-end)
+end, release_shortcut)

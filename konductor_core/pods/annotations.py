@@ -200,8 +200,8 @@ class Annotation(StrEnum):
             "The time for which a pod keeps its permits without progress towards starting all its containers; 1m by "
             "default. If one of them fails to start for that long, for example because its image cannot be pulled, the "
             "pod is deleted as soon as others need the permits. With `wait-mode: schedule`, a pod that gets no volumes "
-            "or network in that time, or whose node is not ready, gives its permits back and queues when it starts. "
-            "A slow pull, a running init container and a running hook are progress."
+            "or network in that time gives its permits back and queues when it starts; on a node that is not ready, "
+            "it does so at once. A slow pull, a running init container and a running hook are progress."
         ),
         "10m",
     )

@@ -51,8 +51,9 @@ local function may_go_on()
 end
 
 -- Formats a number in full. Lua numbers are doubles: tostring and '..' would round a token to 14 digits.
+-- A whole number takes half the time as an integer.
 local function text(number)
-  return string.format('%.0f', number)
+  return string.format(number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 and '%d' or '%.0f', number)
 end
 
 -- Returns values that were read. Fails if the call has read too much text.

@@ -1,7 +1,8 @@
 -- Records what a call changed: the object's fields, its history, the dirty set, the nudge.
 
 --@import names: awaited_key, dirty_key, is_parked, wake_key
---@export announce, broadcast, check_types, drop_past, note_awaited, read_fields, record, save, set, wake
+--@export HISTORY_LENGTH, announce, announce_at, broadcast, check_types, drop_past, note_awaited, read_fields, record
+--@export save, set, wake
 
 local HISTORY_LENGTH = '500'
 local DIRTY_LIMIT = 10000
@@ -70,17 +71,22 @@ local function record(object, kind, holder, token, permits, detail, name)
   object.changed = true
 end
 
--- Announces a change; the last step of a function. A key is announced by the name of its parent. A PUBLISH that an ACL
--- forbids must not leave work half done.
-local function announce(object)
-  local dirty, id = dirty_key(), object.parent_id or object.id
-  if call('ZADD', dirty, text(NOW), id) == 1 then
+-- Announces the change of an object, given the beginning of the namespace's keys. A PUBLISH that an ACL forbids must
+-- not leave work half done.
+local function announce_at(prefix, id, now)
+  local dirty = prefix .. 'dirty'
+  if call('ZADD', dirty, now, id) == 1 then
     call('PEXPIRE', dirty, DIRTY_TTL)
     if call('ZCARD', dirty) > DIRTY_LIMIT then
       call('ZREMRANGEBYRANK', dirty, 0, 0)
     end
   end
-  try('PUBLISH', PREFIX .. 'nudge', id)
+  try('PUBLISH', prefix .. 'nudge', id)
+end
+
+-- Announces a change; the last step of a function. A key is announced by the name of its parent.
+local function announce(object)
+  announce_at(PREFIX, object.parent_id or object.id, text(NOW))
 end
 
 -- Removes members whose moment has passed, at most 1,000 per call, and returns them.

@@ -37,11 +37,15 @@ local function thrifty_commands()
   end
 end
 
-local function provide(name, flags, commands, run)
+local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
       call, try = commands()
+      local reply = shortcut and keys[1] and shortcut(keys[1], args)
+      if reply then
+        return reply
+      end
       begin_call(keys, args)
       return run()
     end,
@@ -51,9 +55,10 @@ end
 -- What each operation does, by its name.
 local OPERATIONS = {}
 
-local function operation(name, frees, run)
+-- `shortcut` may answer a common case first: see lib/shortcuts.
+local function operation(name, frees, run, shortcut)
   OPERATIONS[name] = run
-  provide(name, frees and {'allow-oom'} or {}, all_commands, run)
+  provide(name, frees and {'allow-oom'} or {}, all_commands, run, shortcut)
   if not frees then
     provide(name .. '_at_maxmemory', {'allow-oom'}, thrifty_commands, run)
   end

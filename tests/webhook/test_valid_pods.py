@@ -82,3 +82,20 @@ def test_a_pod_without_room_for_what_a_limit_range_demands_gets_a_warning(bounds
     (warning,) = with_range({"requests": {"cpu": "50m"}}, {"cpu": "50m"}, **bounds).warnings
     assert "request cpu, which spec.resources has no room for" in warning
     assert not with_range({"requests": {"cpu": "100m"}}, {"cpu": "50m"}, **bounds).warnings
+
+
+@pytest.mark.parametrize("kind", ["Container", "Pod"])
+@pytest.mark.parametrize("whole", [{}, {"requests": {"cpu": "300m", "memory": "256Mi"}}])
+def test_added_containers_keep_to_a_ratio_that_comes_without_defaults(kind, whole):
+    bounds = {"type": kind, "maxLimitRequestRatio": {"cpu": "2", "memory": "2"}}
+    defaults = replace(DEFAULTS, limits=limits_of([{"spec": {"limits": [bounds]}}], []))
+    app = container(resources={"requests": {"cpu": "100m", "memory": "64Mi"}})
+    injection = inject(pod(MUTEX, resources=whole, containers=[app]), defaults)
+    resources = named(injection.pod, "konductor-keeper")["resources"]
+    assert (set(resources["requests"]), injection.warnings) == (
+        set() if whole and kind == "Pod" else {"cpu", "memory"},
+        (),
+    )
+    assert all(
+        size_of(limit) <= 2 * size_of(resources["requests"][name]) for name, limit in resources["limits"].items()
+    )

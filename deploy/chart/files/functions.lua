@@ -1,5 +1,5 @@
-#!lua name=konductor_3276494723
-local LIBRARY = 'konductor_3276494723'
+#!lua name=konductor_cd24eb7714
+local LIBRARY = 'konductor_cd24eb7714'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -49,7 +49,7 @@ local function may_go_on()
   return STEPS >= 0
 end
 local function text(number)
-  return string.format('%.0f', number)
+  return string.format(number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 and '%d' or '%.0f', number)
 end
 local function weigh(values)
   for i = 1, #values do
@@ -136,20 +136,24 @@ local function thrifty_commands()
     return refusal(command) or redis.pcall(command, ...)
   end
 end
-local function provide(name, flags, commands, run)
+local function provide(name, flags, commands, run, shortcut)
   redis.register_function{
     function_name = LIBRARY .. '_' .. name, flags = flags,
     callback = function(keys, args)
       call, try = commands()
+      local reply = shortcut and keys[1] and shortcut(keys[1], args)
+      if reply then
+        return reply
+      end
       begin_call(keys, args)
       return run()
     end,
   }
 end
 local OPERATIONS = {}
-local function operation(name, frees, run)
+local function operation(name, frees, run, shortcut)
   OPERATIONS[name] = run
-  provide(name, frees and {'allow-oom'} or {}, all_commands, run)
+  provide(name, frees and {'allow-oom'} or {}, all_commands, run, shortcut)
   if not frees then
     provide(name .. '_at_maxmemory', {'allow-oom'}, thrifty_commands, run)
   end
@@ -285,15 +289,18 @@ local function record(object, kind, holder, token, permits, detail, name)
   end
   object.changed = true
 end
-local function announce(object)
-  local dirty, id = dirty_key(), object.parent_id or object.id
-  if call('ZADD', dirty, text(NOW), id) == 1 then
+local function announce_at(prefix, id, now)
+  local dirty = prefix .. 'dirty'
+  if call('ZADD', dirty, now, id) == 1 then
     call('PEXPIRE', dirty, DIRTY_TTL)
     if call('ZCARD', dirty) > DIRTY_LIMIT then
       call('ZREMRANGEBYRANK', dirty, 0, 0)
     end
   end
-  try('PUBLISH', PREFIX .. 'nudge', id)
+  try('PUBLISH', prefix .. 'nudge', id)
+end
+local function announce(object)
+  announce_at(PREFIX, object.parent_id or object.id, text(NOW))
 end
 local function drop_past(key)
   local past = members_between(key, '-inf', text(NOW), 1000)
@@ -323,8 +330,9 @@ local function wake(id, message)
   call('RPUSH', wake_key(id), message)
   call('PEXPIRE', wake_key(id), WAITER_TTL)
 end
-lib.journal = {announce=announce, broadcast=broadcast, check_types=check_types, drop_past=drop_past,
-  note_awaited=note_awaited, read_fields=read_fields, record=record, save=save, set=set, wake=wake}
+lib.journal = {HISTORY_LENGTH=HISTORY_LENGTH, announce=announce, announce_at=announce_at, broadcast=broadcast,
+  check_types=check_types, drop_past=drop_past, note_awaited=note_awaited, read_fields=read_fields,
+  record=record, save=save, set=set, wake=wake}
 end
 do
 local function memory_key(object, what)
@@ -2228,6 +2236,89 @@ end
 lib.permit_lifecycle = {lifecycle=lifecycle, object_for=object_for}
 end
 do
+local HISTORY_LENGTH, announce_at = lib.journal.HISTORY_LENGTH, lib.journal.announce_at
+local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
+local MEMORY = MEMORY_TTL .. ''
+local function note_pod(twin, pod, uid, node)
+  local fields = {}
+  for field, value in pairs({pod = pod, uid = uid, node = node}) do
+    if value ~= '' then
+      fields[#fields + 1], fields[#fields + 2] = field, value
+    end
+  end
+  call('HSET', twin, unpack(fields))
+end
+local function acquire_shortcut(meta, args)
+  local prefix, kind, name = string.match(meta, PLAIN_KEY)
+  local id, holder, asked = args[1], args[2], args[5]
+  if not prefix or kind == 'lease' or #args ~= 9 or args[9] ~= '1' or args[4] ~= '0'
+    or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
+    return nil
+  end
+  local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap')
+  local calm = tonumber(m[1])
+  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or call('HLEN', prefix .. 'request:' .. id) > 0 then
+    return nil
+  end
+  NOW, NOW_US = read_clock()
+  local ttl_text = (asked == '-1' or asked == '-2') and m[3] or string.match(asked, '^[1-9]%d*$')
+  local ttl, permits, last, extra, grants = tonumber(ttl_text), tonumber(m[2]), tonumber(m[4]), tonumber(m[5]),
+    tonumber(m[6])
+  if calm <= NOW or not (ttl and permits and last and extra and grants) or ttl < 1 or ttl > 2 ^ 40 then
+    return nil
+  end
+  local leases, now, ends = meta .. ':leases', text(NOW), text(NOW + ttl)
+  local used = call('ZCARD', leases) + extra + 1
+  if used > permits or call('ZADD', leases, 'NX', ends, holder) == 0 then
+    return nil
+  end
+  local twin, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
+  call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
+  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' then
+    note_pod(twin, args[6], args[7], args[8])
+  end
+  call('PEXPIREAT', twin, ends)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
+    'token', token, 'permits', '1', 'detail', ends, 'name', '')
+  call('HSET', meta, 'token', token, 'grants', text(grants + 1), 'calm', NOW + ttl < calm and ends or m[1])
+  local object = kind .. '/' .. name
+  announce_at(prefix, object, now)
+  return {'granted', -1, object, 1, 0, used, permits, token, ttl}
+end
+local function release_shortcut(meta, args)
+  local prefix, kind, name = string.match(meta, PLAIN_KEY)
+  if not prefix or #args ~= 5 then
+    return nil
+  end
+  local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap')
+  local calm = tonumber(m[1])
+  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] then
+    return nil
+  end
+  local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]
+  if call('GET', memory) then
+    return nil
+  end
+  NOW, NOW_US = read_clock()
+  local twin = meta .. ':lease:' .. holder
+  local t = call('HMGET', twin, 'token', 'claim')
+  if calm <= NOW or not t[1] or t[2] or (token ~= t[1] and token ~= '')
+    or call('ZREM', meta .. ':leases', holder) == 0 then
+    return nil
+  end
+  call('UNLINK', twin, meta .. ':spare:' .. holder)
+  if m[3] ~= '0' then
+    call('UNLINK', meta .. ':did:expired/' .. holder)
+  end
+  call('SET', memory, 'released', 'PX', MEMORY)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', args[4], 'holder', holder,
+    'token', t[1], 'permits', '', 'detail', args[5], 'name', '')
+  announce_at(prefix, kind .. '/' .. name, text(NOW))
+  return {'released', -1}
+end
+lib.shortcuts = {acquire_shortcut=acquire_shortcut, release_shortcut=release_shortcut}
+end
+do
 local finish = lib.finish.finish
 local announce, record = lib.journal.announce, lib.journal.record
 local USES = lib.keys.USES
@@ -2237,6 +2328,7 @@ local object_for = lib.permit_lifecycle.object_for
 local conclude, return_lease = lib.permits.conclude, lib.permits.return_lease
 local forget_waiter = lib.requests.forget_waiter
 local recall, remember = lib.retries.recall, lib.retries.remember
+local release_shortcut = lib.shortcuts.release_shortcut
 local function free(object, request, holder, token, event, detail)
   local twin = call('HMGET', lease_key(object, holder), 'token', 'claim', 'request')
   if (token ~= '' and token ~= twin[1]) or not return_lease(object, holder) then
@@ -2277,7 +2369,7 @@ operation('permit_release', FREES, function()
     announce(object)
   end
   return {code, -1}
-end)
+end, release_shortcut)
 end
 do
 local finish = lib.finish.finish
@@ -2802,6 +2894,7 @@ local stands_in = lib.places.stands_in
 local forget_waiter, leave_queue, read_request = lib.requests.forget_waiter, lib.requests.leave_queue,
   lib.requests.read_request
 local shares = lib.shares.shares
+local acquire_shortcut = lib.shortcuts.acquire_shortcut
 local serve = lib.turns.serve
 local function open_items(asked)
   for i, item in ipairs(asked.items) do
@@ -3087,7 +3180,7 @@ operation('permit_acquire', GROWS, function()
     reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
   end
   return reply
-end)
+end, acquire_shortcut)
 end
 do
 local await_creation = lib.enqueue.await_creation

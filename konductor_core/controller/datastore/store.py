@@ -192,7 +192,7 @@ class Store:
                 except RedisTimeoutError:
                     await server.probe(channel, PROBE_INTERVAL)
                     if server.pool.place != place:
-                        raise ConnectionError("another server is the master now") from None
+                        raise ConnectionError("it does not answer as the master") from None
                     continue
                 received += 1
                 if received % MESSAGES_IN_TURN == 0:

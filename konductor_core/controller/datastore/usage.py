@@ -54,7 +54,7 @@ _CLEAR: Final = """
 local found = redis.call('SCAN', ARGV[1], 'MATCH', ARGV[2], 'COUNT', ARGV[3])
 for _, key in ipairs(found[2]) do
   local object = ARGV[4] == 'keep' and string.match(key, '^konductor:{[^}]+}:%a+:[^:/]+')
-  if not object or type(redis.pcall('HGET', object, 'former')) ~= 'string' then
+  if not (object and redis.call('TYPE', object).ok == 'hash' and redis.call('HGET', object, 'former')) then
     redis.call('UNLINK', key)
   end
 end

@@ -181,7 +181,8 @@ class LostLeases:
         else:
             outcome = ""
         if is_stranded:
-            outcome += f"; its node {pod.node} is not ready, so no deletion stops the app: check that the node is off"
+            stops = "only its keeper's signal" if _wanted(pod).on_lost == "signal" else "no deletion"
+            outcome += f"; its node {pod.node} is not ready, so {stops} stops the app: check that the node is off"
         for lost, cause in tuple(self._lost[pod.uid].items()):
             message = f"lost its lease of {lost.relative_to(pod.key.namespace)}: {cause}{outcome}"
             await self._notices.tell(pod.key, pod.uid, "LeaseLost", message, identity=f"{lost} {deletes} {is_stranded}")

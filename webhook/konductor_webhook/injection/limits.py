@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["Limits", "enough_memory", "fit", "fitted", "limits_of", "problems", "size_of"]
+__all__ = ["Limits", "enough_memory", "fit", "fitted", "limits_of", "problems", "quantity", "size_of"]
 
 _PARTS: Final = ("requests", "limits")
 
@@ -41,7 +41,11 @@ class Total:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The bounds of each container by resource, the resources with defaults, and the totals."""
+    """The bounds of each container by resource, the resources with defaults, and the totals.
+
+    A ratio for pods counts as one for each container. `demanded` has the resources that each container must name, or
+    gets a default for.
+    """
 
     minimum: Mapping[str, str] = field(default_factory=dict)
     maximum: Mapping[str, str] = field(default_factory=dict)
@@ -49,11 +53,13 @@ class Limits:
     filled: frozenset[str] = frozenset()
     totals: tuple[Total, ...] = ()
     default_requests: Mapping[str, str] = field(default_factory=dict)
+    demanded: frozenset[str] = frozenset()
 
 
 def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
     """Return the limits that LimitRanges and ResourceQuotas set. The strictest bound of each resource counts."""
     containers: list[Json] = []
+    pods: list[Json] = []
     totals: list[Total] = []
     for document in ranges:
         source = f"LimitRange {mapping(document, 'metadata').get('name')}"
@@ -61,6 +67,7 @@ def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
             if each.get("type") == "Container":
                 containers.append(each)
             elif each.get("type") == "Pod":
+                pods.append(each)
                 most = mapping(each, "max")
                 totals += [Total(source, "limits", name, str(value), is_quota=False) for name, value in most.items()]
     for document in quotas:
@@ -72,7 +79,9 @@ def limits_of(ranges: Iterable[Json], quotas: Iterable[Json]) -> Limits:
     filled = {name for each in containers for name in (*mapping(each, "default"), *mapping(each, "defaultRequest"))}
     minimum, maximum, ratio = (_strictest(containers, key) for key in ("min", "max", "maxLimitRequestRatio"))
     requests = {name: str(value) for each in containers for name, value in mapping(each, "defaultRequest").items()}
-    return Limits(minimum, maximum, ratio, frozenset(filled), tuple(totals), requests)
+    demanded = frozenset({*filled, *minimum, *maximum, *ratio})
+    ratio = _strictest([*containers, *pods], "maxLimitRequestRatio")
+    return Limits(minimum, maximum, ratio, frozenset(filled), tuple(totals), requests, demanded)
 
 
 def _strictest(containers: Iterable[Json], key: str) -> dict[str, str]:
@@ -84,10 +93,10 @@ def _strictest(containers: Iterable[Json], key: str) -> dict[str, str]:
     return found
 
 
-def size_of(quantity: object) -> int:
+def size_of(amount: object) -> int:
     """Return a quantity in thousandths; 0 if Konductor cannot parse it."""
     with suppress(InvalidInput):
-        return milli(str(quantity), "limit")
+        return milli(str(amount), "limit")
     return 0
 
 
@@ -125,17 +134,25 @@ def fit(amount: Amount, limits: Limits) -> Amount:
     ratio = size_of(limits.ratio.get(name))
     if ratio and size_of(limit) * 1_000 > size_of(request) * ratio:
         least = -(-size_of(limit) * 1_000 // ratio)  # the limit stays, since a slow start would delay the pod
-        request = f"{least}m" if name == "cpu" else str(-(-least // 1_000))
+        request = quantity(name, -(-least // 1_000) * 1_000 if name != "cpu" else least)
     return replace(amount, request=request, limit=limit)
 
 
-def _clamped(quantity: str, limits: Limits, name: str) -> str:
+def quantity(name: str, thousandths: int) -> str:
+    """Return an amount of a resource as Kubernetes writes it."""
+    if name == "cpu":
+        return f"{thousandths}m"
+    mebibytes, rest = divmod(thousandths // 1_000, 2**20)
+    return f"{mebibytes}Mi" if mebibytes and not rest else str(thousandths // 1_000)
+
+
+def _clamped(amount: str, limits: Limits, name: str) -> str:
     least, most = limits.minimum.get(name), limits.maximum.get(name)
-    if least is not None and size_of(quantity) < size_of(least):
+    if least is not None and size_of(amount) < size_of(least):
         return least
-    if most is not None and size_of(quantity) > size_of(most) > 0:
+    if most is not None and size_of(amount) > size_of(most) > 0:
         return most
-    return quantity
+    return amount
 
 
 def problems(before: Json, after: Json, limits: Limits) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """Resources of added containers in a pod that sets resources as a whole, in `spec.resources`. Pure.
 
 The requests of its containers must not add up to more than the pod's, and no limit may exceed the pod's. Added
-containers name no such resource, unless a LimitRange would then give them its defaults.
+containers name no such resource, unless a LimitRange would then give them its defaults, or refuse them.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from konductor_core.values.shapes import mapping, named
 from konductor_webhook.injection.containers import RESOURCES
-from konductor_webhook.injection.limits import fit, size_of
+from konductor_webhook.injection.limits import fit, quantity, size_of
 from konductor_webhook.injection.placement import is_ours
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ def within_pod(
     of_pod, limits = mapping(spec, "resources", "spec."), defaults.limits
     requests, maxima = (mapping(of_pod, part, "spec.resources.") for part in ("requests", "limits"))
     shared = requests.keys() | maxima.keys()
-    usual = (amount for amount in (*RESOURCES, *defaults.resources) if amount.resource in shared & limits.filled)
+    usual = (amount for amount in (*RESOURCES, *defaults.resources) if amount.resource in shared & limits.demanded)
     chosen = {amount.resource: amount for amount in (*(fit(amount, limits) for amount in usual), *amounts)}
     warnings = []
     for name in sorted(shared & chosen.keys()):
@@ -43,15 +43,17 @@ def within_pod(
         room = whole - _requested(spec, name, limits, beside_app=has_sidecar)
         if has_sidecar:  # the keeper also runs beside another added container
             room = min(room, (whole - _requested(spec, name, limits, beside_app=False)) // 2)
-        request = min(amount.request, limit, _quantity(name, max(0, room)), key=size_of)
+        request = min(amount.request, limit, quantity(name, max(0, room)), key=size_of)
         chosen[name] = replace(amount, request=request, limit=limit)
-        if ratio := size_of(limits.ratio.get(name)):
-            most = _quantity(name, size_of(request) * ratio // 1_000)
-            chosen[name] = replace(chosen[name], limit=min(limit, most, key=size_of) if name == "cpu" else limit)
-        if size_of((needed := fit(chosen[name], limits)).request) > size_of(request) or (ratio and room <= 0):
+        # A ratio is first met by a lower CPU limit, which only slows the start. Memory has no such choice.
+        if (ratio := size_of(limits.ratio.get(name))) and name == "cpu" and room > 0:
+            chosen[name] = replace(
+                chosen[name], limit=min(limit, quantity(name, size_of(request) * ratio // 1_000), key=size_of)
+            )
+        if name in limits.demanded and size_of(fit(chosen[name], limits).request) > size_of(request):
             warnings.append(
                 f"a LimitRange makes Konductor's containers request {name}, which spec.resources has no room for, so "
-                f"the pod is refused: add {max(needed.request, amount.request, key=size_of)} to its requests"
+                f"the pod is refused: leave room for two of {amount.request} in its requests"
             )
     return tuple(chosen.values()), warnings
 
@@ -66,7 +68,3 @@ def _requested(spec: Json, name: str, limits: Limits, *, beside_app: bool) -> in
         limit = mapping(resources, "limits", "resources.").get(name, limits.default_requests.get(name, 0))
         total += size_of(mapping(resources, "requests", "resources.").get(name, limit))
     return total
-
-
-def _quantity(name: str, thousandths: int) -> str:
-    return f"{thousandths}m" if name == "cpu" else str(thousandths // 1_000)

@@ -137,10 +137,13 @@ class NamespaceLimits:
         self._cluster = cluster
         self._known: dict[str, tuple[float, Limits]] = {}
 
-    async def of(self, namespace: str) -> Limits:
-        """Return the limits of a namespace, none if they cannot be read. The namespace's own admission decides."""
+    async def of(self, namespace: str, *, fresh: bool = False) -> Limits:
+        """Return the limits of a namespace, none if they cannot be read. The namespace's own admission decides.
+
+        They may be `KEPT` seconds old, unless they must be `fresh`.
+        """
         until, known = self._known.get(namespace, (0.0, Limits()))
-        if monotonic() < until:
+        if monotonic() < until and not fresh:
             return known
         try:
             known = limits_of(*await self._cluster.limits(namespace))

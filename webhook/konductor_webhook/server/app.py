@@ -162,10 +162,16 @@ class Server:
         return verdict
 
     async def _with_limits(self, request: Request) -> Defaults:
-        """Return the defaults with the limits of the request's namespace."""
+        """Return the defaults with the limits of the request's namespace.
+
+        A new LimitRange makes a pod with resources of its own invalid unless it is known, so such a pod uses no cache.
+        """
         if self.limits is None:
             return self.defaults
-        return replace(self.defaults, limits=await self.limits.of(request.namespace))
+        pod: Any = request.object
+        for key in (*(TEMPLATES[request.kind].template if request.kind in TEMPLATES else ()), "spec", "resources"):
+            pod = pod.get(key) if isinstance(pod, dict) else None
+        return replace(self.defaults, limits=await self.limits.of(request.namespace, fresh=bool(pod)))
 
     async def _validate(self, request: Request) -> Verdict:
         if self.deletions is not None and (warnings := await self.deletions.record(request)):

@@ -1,0 +1,90 @@
+-- Straight-line code for the commonest acquire and release: one permit of a calm object without a key, window or cap.
+-- A shortcut does exactly what its operation would, or returns nil before its first write. A test compares the two.
+-- It runs before `begin_call`. Its first read is of a key that does not exist, and so fails while a slot moves.
+
+--@import journal: HISTORY_LENGTH, announce_at
+--@export acquire_shortcut, release_shortcut
+
+local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
+local MEMORY = MEMORY_TTL .. ''
+
+-- Adds the pod to the hash of a lease, as far as the request names it.
+local function note_pod(twin, pod, uid, node)
+  local fields = {}
+  for field, value in pairs({pod = pod, uid = uid, node = node}) do
+    if value ~= '' then
+      fields[#fields + 1], fields[#fields + 2] = field, value
+    end
+  end
+  call('HSET', twin, unpack(fields))
+end
+
+local function acquire_shortcut(meta, args)
+  local prefix, kind, name = string.match(meta, PLAIN_KEY)
+  local id, holder, asked = args[1], args[2], args[5]
+  if not prefix or kind == 'lease' or #args ~= 9 or args[9] ~= '1' or args[4] ~= '0'
+    or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
+    return nil
+  end
+  local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap')
+  local calm = tonumber(m[1])
+  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or call('HLEN', prefix .. 'request:' .. id) > 0 then
+    return nil
+  end
+  NOW, NOW_US = read_clock()
+  local ttl_text = (asked == '-1' or asked == '-2') and m[3] or string.match(asked, '^[1-9]%d*$')
+  local ttl, permits, last, extra, grants = tonumber(ttl_text), tonumber(m[2]), tonumber(m[4]), tonumber(m[5]),
+    tonumber(m[6])
+  if calm <= NOW or not (ttl and permits and last and extra and grants) or ttl < 1 or ttl > 2 ^ 40 then
+    return nil
+  end
+  local leases, now, ends = meta .. ':leases', text(NOW), text(NOW + ttl)
+  local used = call('ZCARD', leases) + extra + 1
+  if used > permits or call('ZADD', leases, 'NX', ends, holder) == 0 then
+    return nil
+  end
+  local twin, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
+  call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
+  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' then
+    note_pod(twin, args[6], args[7], args[8])
+  end
+  call('PEXPIREAT', twin, ends)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
+    'token', token, 'permits', '1', 'detail', ends, 'name', '')
+  call('HSET', meta, 'token', token, 'grants', text(grants + 1), 'calm', NOW + ttl < calm and ends or m[1])
+  local object = kind .. '/' .. name
+  announce_at(prefix, object, now)
+  return {GRANTED, -1, object, 1, 0, used, permits, token, ttl}
+end
+
+local function release_shortcut(meta, args)
+  local prefix, kind, name = string.match(meta, PLAIN_KEY)
+  if not prefix or #args ~= 5 then
+    return nil
+  end
+  local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap')
+  local calm = tonumber(m[1])
+  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] then
+    return nil
+  end
+  local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]
+  if call('GET', memory) then
+    return nil
+  end
+  NOW, NOW_US = read_clock()
+  local twin = meta .. ':lease:' .. holder
+  local t = call('HMGET', twin, 'token', 'claim')
+  if calm <= NOW or not t[1] or t[2] or (token ~= t[1] and token ~= '')
+    or call('ZREM', meta .. ':leases', holder) == 0 then
+    return nil
+  end
+  call('UNLINK', twin, meta .. ':spare:' .. holder)
+  if m[3] ~= '0' then
+    call('UNLINK', meta .. ':did:expired/' .. holder)
+  end
+  call('SET', memory, RELEASED, 'PX', MEMORY)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', args[4], 'holder', holder,
+    'token', t[1], 'permits', '', 'detail', args[5], 'name', '')
+  announce_at(prefix, kind .. '/' .. name, text(NOW))
+  return {RELEASED, -1}
+end
