@@ -55,11 +55,10 @@ def bare() -> float:
 
 
 def pod() -> float:
-    """Return the seconds until a pod's own containers start: its acquire with a wait, and the keeper with its hook."""
+    """Return the seconds until a pod's own containers start: the keeper, and an acquire with a wait."""
     began = time.monotonic()
-    run("konductor-sidecar", "acquire", "semaphore/permits", "--after", "gate/open", "forever")
-    keeper = start("konductor-sidecar", "keep")
-    run("konductor-sidecar", "ready", "--wait")
+    keeper = start("konductor-sidecar", "keep", "--before-acquire")
+    run("konductor-sidecar", "acquire", "semaphore/permits", "--after", "gate/open", "forever", "--hand-over")
     seconds = time.monotonic() - began
     end(keeper)
     return seconds

@@ -45,7 +45,7 @@ async def measure(url: str, directory: Path, *, quick: bool, version: str, pytho
                 await eventually(two.is_ready, "another replica stands by", PATIENCE)
                 one.process.send_signal(signal.SIGTERM)
                 await one.ended()
-                began, lags = monotonic(), []
+                began, lags = monotonic(), list[float]()
                 while not lags or not await is_done(two, objects):
                     lags.append(await _lag(stage, len(lags)))
                     await asyncio.sleep(0.1)

@@ -26,7 +26,7 @@ from tests.e2e.cluster import SYSTEM, VERSION, Namespace, kubectl, pod
 from tests.support.servers import until
 
 STARTING: Final = {"wait-barrier": "b", "acquire-semaphore": "s"}
-TURNS: Final = (
+TURNS: Final[tuple[tuple[str, dict[str, str], float], ...]] = (
     ("`init`", {}, 2.3),
     ("`init` with early release", {"early-release": "true"}, 1.3),
     ("`schedule`", {"wait-mode": "schedule"}, 4.3),
@@ -95,10 +95,10 @@ class Version:
 def idle_times(versions: dict[str, Version]) -> list[Line]:
     """Return the idle time of a mutex for each way and version."""
     lines = []
-    for name, annotations, target in TURNS:
-        lines.append(line(name, versions[PRESENT].gaps(annotations), "s", at_most(target)))
-        if "early-release" not in annotations:
-            lines.append(line(f"{name}, as {RELEASE} injects it", versions[RELEASE].gaps(annotations), "s"))
+    for name, more, target in TURNS:
+        lines.append(line(name, versions[PRESENT].gaps(more), "s", at_most(target)))
+        if "early-release" not in more:
+            lines.append(line(f"{name}, as {RELEASE} injects it", versions[RELEASE].gaps(more), "s"))
     return lines
 
 

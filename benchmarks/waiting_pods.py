@@ -2,8 +2,8 @@
 
     python -m benchmarks.waiting_pods [--quick] [--docs]
 
-Each pod is a thread with a client of its own, which has the connections of a pod's container. The limit of open files of
-this machine bounds their number: `ulimit -Hn`. The figures for more pods are calculated from those of one. The last
+Each pod is a thread with a client of its own, which has the connections of a pod's container. The limit of open files
+of this machine bounds their number: `ulimit -Hn`. The figures for more pods are calculated from those of one. The last
 release runs after the present code, on a server of its own.
 
 The waits are on Valkey, which the chart installs. That of the wheel has no TLS, so another server shows what this adds.

@@ -56,7 +56,7 @@ def test_added_containers_take_no_part_of_resources_that_the_pod_has_as_a_whole(
     [
         ("12Mi:24Mi", Limits(), ("12Mi", "48Mi"), "raised from 24Mi to 48Mi"),
         ("16Mi", Limits(), ("48Mi", "48Mi"), "raised from 16Mi to 48Mi"),
-        ("12Mi:24Mi", Limits(ratio={"memory": "2"}), (str(24 << 20), "48Mi"), "raised from 24Mi to 48Mi"),
+        ("12Mi:24Mi", Limits(ratio={"memory": "2"}), ("24Mi", "48Mi"), "raised from 24Mi to 48Mi"),
         ("16Mi", Limits(maximum={"memory": "32Mi"}), ("32Mi", "32Mi"), "a LimitRange allows 32Mi"),
         ("12Mi:48Mi", Limits(), ("12Mi", "48Mi"), ""),
     ],
