@@ -16,7 +16,7 @@ from click.shell_completion import CompletionItem
 from koncli.app import App
 from koncli.arguments.targets import read_target
 from konductor_core.errors import InvalidInput, KonductorError, quoted
-from konductor_core.values.durations import to_ms
+from konductor_core.values.durations import limit_ms, to_ms
 from konductor_core.values.names import check_count, check_holder, check_priority, join_key
 
 if TYPE_CHECKING:
@@ -67,6 +67,11 @@ def _shown(param: click.Parameter) -> str:
 
 def _duration(value: str, what: str) -> str:
     to_ms(value, what=what)
+    return value
+
+
+def _limit(value: str, what: str) -> str:
+    limit_ms(value, what=what)
     return value
 
 
@@ -184,6 +189,12 @@ keying_options = combined(
 )
 object_ttl_option = click.option(
     "--ttl", type=DURATION, metavar="DURATION", help="Leases end after this time unless they are renewed (5m)."
+)
+max_bypass_option = click.option(
+    "--max-bypass",
+    type=Checked("duration", _limit),
+    metavar="DURATION",
+    help="No request passes a waiter that is older than this (1m); forever is no limit.",
 )
 token_option = click.option("--token", type=INTEGER, metavar="NUMBER", help="Only the lease with this fencing token.")
 ignore_not_held_option = click.option(

@@ -13,6 +13,7 @@ from koncli.arguments.parameters import (
     acquire_options,
     keying_options,
     label_option,
+    max_bypass_option,
     name_argument,
     object_ttl_option,
 )
@@ -38,9 +39,7 @@ semaphore = kind_group(Kind.SEMAPHORE, "Semaphores share a number of permits amo
     show_default=True,
     help="Backfill lets a smaller request pass a larger one that does not fit yet.",
 )
-@click.option(
-    "--max-bypass", type=DURATION, metavar="DURATION", help="No request passes a waiter that is older than this (1m)."
-)
+@max_bypass_option
 @click.option(
     "--window",
     type=DURATION,

@@ -21,7 +21,7 @@ from koncli.output.tables import (
     until,
 )
 from konductor_core.errors import one_line
-from konductor_core.values.durations import UNATTENDED_AFTER, about, rfc3339, to_text
+from konductor_core.values.durations import MAX_BYPASS, UNATTENDED_AFTER, about, limit_text, rfc3339, to_text
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -120,8 +120,13 @@ def _semaphore_fields(status: SemaphoreStatus) -> Fields:
         *limit,
         ("Cap", f"{spec.max_per_namespace} per namespace" if spec.max_per_namespace else ""),
         ("Policy", spec.policy),
-        ("Max bypass", to_text(spec.max_bypass_ms)),
+        ("Max bypass", limit_text(spec.max_bypass_ms)),
     ]
+
+
+def _lock_terms(status: LeaseStatus | MutexStatus | RWMutexStatus | OnceStatus) -> Fields:
+    bypass_ms = status.spec.max_bypass_ms
+    return [("TTL", ttl_text(status)), ("Max bypass", "" if bypass_ms == MAX_BYPASS else limit_text(bypass_ms))]
 
 
 def _lease_fields(status: LeaseStatus) -> Fields:
@@ -131,7 +136,7 @@ def _lease_fields(status: LeaseStatus) -> Fields:
         ("Holder", first.holder if first else ""),
         ("Expires", until(status, first.expires_ms) or "never" if first else ""),
         ("Waiting", str(status.waiting)),
-        ("TTL", ttl_text(status)),
+        *_lock_terms(status),
         ("Renewals", str(status.renewals)),
         ("Transitions", str(status.transitions)),
     ]
@@ -142,7 +147,7 @@ def _mutex_fields(status: MutexStatus) -> Fields:
         ("Phase", status.phase),
         ("Holder", status.first.holder if status.first else ""),
         ("Waiting", str(status.waiting)),
-        ("TTL", ttl_text(status)),
+        *_lock_terms(status),
     ]
 
 
@@ -152,7 +157,7 @@ def _rwmutex_fields(status: RWMutexStatus) -> Fields:
         ("Writer", status.writer or ""),
         ("Readers", str(status.readers)),
         ("Waiting", str(status.waiting)),
-        ("TTL", ttl_text(status)),
+        *_lock_terms(status),
     ]
 
 
@@ -166,7 +171,7 @@ def _once_fields(status: OnceStatus) -> Fields:
         ("Listening", str(status.listening) if status.listening else ""),
         ("Failures", f"{status.failures}, the last by {status.failed_by}: {status.reason}" if status.failures else ""),
         ("Failed", since(status, status.failed_ms)),
-        ("TTL", ttl_text(status)),
+        *_lock_terms(status),
     ]
 
 

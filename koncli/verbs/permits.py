@@ -16,6 +16,7 @@ from koncli.arguments.parameters import (
     ignore_not_held_option,
     keying_options,
     label_option,
+    max_bypass_option,
     must_exist_option,
     name_argument,
     object_ttl_option,
@@ -39,11 +40,12 @@ if TYPE_CHECKING:
 
 
 def add_create(group: Group, kind: Kind, *, example: str) -> None:
-    """Add `create` for a kind whose spec has a TTL and nothing else."""
+    """Add `create` for a kind with a fixed number of permits."""
 
     @group.command("create", example=example)
     @name_argument(kind, new=True)
     @object_ttl_option
+    @max_bypass_option
     @keying_options
     @label_option
     @click.pass_obj

@@ -146,7 +146,7 @@ class Chain:
             if first.namespace != wait.namespace and (is_passed or self._graph.is_passed(first)):
                 continue
             if spec.policy == "Strict" or first.since_ms + spec.max_bypass_ms <= status.now_ms:
-                text = sentences.ahead(self._graph, first)
+                text = sentences.ahead(self._graph, first, wait.place.priority)
                 self._add(depth, "ahead", text, holder=first.holder, object=first.ref.id, since_ms=first.since_ms)
                 if self._is_new(first.holder):
                     self._follow_waits(first.holder, depth + 1, but=first.request)

@@ -143,8 +143,8 @@ def _starts(status: SemaphoreStatus) -> str:
     return f"{started}; the next may start in {about(max(0, status.next_start_ms - status.now_ms))}"
 
 
-def ahead(graph: WaitGraph, wait: Wait) -> str:
-    """Describe a waiter ahead in the queue, and why others cannot pass it."""
+def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
+    """Describe a waiter ahead in the queue, and why one with this `priority` cannot pass it."""
     place, status = wait.place, graph.statuses.get(wait.ref)
     if place is None or not isinstance(status, PermitStatus):
         return ""
@@ -154,6 +154,9 @@ def ahead(graph: WaitGraph, wait: Wait) -> str:
     if place.priority:
         text += f", with priority {place.priority}"
     none = "no request of its namespace" if graph.is_passed(wait) else "no request"
+    if priority > place.priority:
+        most = about(terms(status).max_bypass_ms)
+        return f"{text}; priority {priority} does not pass it, because it has waited longer than maxBypass ({most})"
     if terms(status).policy == "Backfill":
         return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so {none} may pass it any more"
     return f"{text}; turns are taken in order, so {none} may pass it"

@@ -182,7 +182,7 @@ _PERMIT_COUNTERS: Final = {
 def _permit_spec(kind: Kind, meta: dict[str, str]) -> Spec:
     ttl_ms = int(meta["ttl"])
     if kind is not Kind.SEMAPHORE:
-        return cast("type[LockSpec]", SPECS[kind])(ttl_ms, **_keying(meta))
+        return cast("type[LockSpec]", SPECS[kind])(ttl_ms, max_bypass_ms=int(meta["bypass"]), **_keying(meta))
     return SemaphoreSpec(
         permits=int(meta["permits"]),
         ttl_ms=ttl_ms,

@@ -14,7 +14,18 @@ from dataclasses import MISSING, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, Self, cast
 
 from konductor_core.errors import InvalidInput, did_you_mean, either, quoted, refuse_unknown
-from konductor_core.values.durations import DURATION_PATTERN, KEY_TTL, MAX_MS, OPENING_KEY_TTL, rfc3339, to_ms, to_text
+from konductor_core.values.durations import (
+    DURATION_PATTERN,
+    FOREVER,
+    KEY_TTL,
+    MAX_MS,
+    OPENING_KEY_TTL,
+    limit_ms,
+    limit_text,
+    rfc3339,
+    to_ms,
+    to_text,
+)
 from konductor_core.values.names import COUNT_MAX, check_count, check_name, check_namespace
 
 if TYPE_CHECKING:
@@ -37,6 +48,7 @@ __all__ = [
     "internal",
     "items",
     "json_name",
+    "limit",
     "mapping",
     "moment",
     "name_of",
@@ -70,7 +82,8 @@ class Shape:
     """The description of one field. `minimum` and `maximum` bound an integer; for a duration they are milliseconds.
 
     `name` is the JSON name where it isn't the field's own in camelCase. `of` is the model of a list's items, and
-    `maximum` how many there may be. With `sparse`, what is empty or false is left out of the JSON.
+    `maximum` how many there may be. With `sparse`, what is empty or false is left out of the JSON, and so is the
+    default. An `endless` duration may be `forever`.
     """
 
     form: Form
@@ -82,6 +95,7 @@ class Shape:
     name: str | None = None
     of: type[Model] | None = None
     sparse: bool = False
+    endless: bool = False
 
     def metadata(self) -> dict[str, Shape]:
         """Return the `metadata=` of the field."""
@@ -98,6 +112,12 @@ def duration(description: str, *, minimum_ms: int = 0, name: str | None = None) 
     return Shape(
         form="duration", description=description, minimum=minimum_ms, pattern=DURATION_PATTERN, name=name
     ).metadata()
+
+
+def limit(description: str, *, sparse: bool = False) -> dict[str, Shape]:
+    """Describe a duration that may be `forever`."""
+    pattern = DURATION_PATTERN.replace("(", f"({FOREVER}|", 1)
+    return Shape(form="duration", description=description, pattern=pattern, sparse=sparse, endless=True).metadata()
 
 
 def moment(description: str, *, name: str | None = None) -> dict[str, Shape]:
@@ -185,19 +205,20 @@ class Model:
         document: dict[str, Any] = {}
         for each in fields_of(type(self)):
             value, shape = getattr(self, each.name), shape_of(each)
-            if value is None or shape.form == "internal" or (shape.sparse and (not value or value == each.default)):
+            is_usual = value == each.default or (not value and shape.form != "duration")
+            if value is None or shape.form == "internal" or (shape.sparse and is_usual):
                 continue
             if shape.form == "spec":
                 document |= value.to_dict()
             else:
-                document[json_name(each)] = _shown(value, shape.form)
+                document[json_name(each)] = _shown(value, shape)
         return document
 
 
-def _shown(value: Any, form: Form) -> Any:  # noqa: ANN401 - any field's value
-    match form:
+def _shown(value: Any, shape: Shape) -> Any:  # noqa: ANN401 - any field's value
+    match shape.form:
         case "duration":
-            return to_text(value)
+            return limit_text(value) if shape.endless else to_text(value)
         case "time":
             return rfc3339(value)
         case "list" | "parts":
@@ -338,7 +359,7 @@ def _read(value: object, shape: Shape, what: str) -> Any:  # noqa: ANN401 - any 
     if shape.form == "duration":
         if isinstance(value, (int, float)) and not isinstance(value, bool) and value != 0:
             raise InvalidInput(f"{what} {quoted(value)} has no unit: for seconds write {value}s")
-        value = to_ms(value, what=what)  # type: ignore[arg-type]  # anything else is refused there
+        value = (limit_ms if shape.endless else to_ms)(value, what=what)  # type: ignore[arg-type]  # anything else is refused there
     if shape.form == "integer" and isinstance(value, str) and value.isdigit():
         raise InvalidInput(f"{what} {quoted(value)} is text: write the number without quotes")
     if shape.form == "boolean" and isinstance(value, str) and value.lower() in {"true", "false"}:

@@ -15,7 +15,7 @@ from konductor_core.models.once import OncePhase
 from konductor_core.models.registry import SPECS, STATUSES
 from konductor_core.models.rwmutex import RWMutexPhase
 from konductor_core.models.semaphore import SemaphorePhase
-from konductor_core.values.durations import MAX_MS, to_text
+from konductor_core.values.durations import FOREVER, MAX_MS, to_text
 from konductor_core.values.identity import GROUP, VERSION, Kind
 from konductor_core.values.names import LABEL_MAX, LABEL_PATTERN, NAME_MAX, NAME_PATTERN
 
@@ -126,9 +126,10 @@ def _checked(spec: type[Checked]) -> dict[str, Any]:
 
 
 def _with_default(each: Field[Any], schema: dict[str, Any]) -> dict[str, Any]:
-    if each.default is MISSING or each.default in (None, ()) or (shape_of(each).choices and shape_of(each).sparse):
+    shape = shape_of(each)
+    if each.default is MISSING or each.default in (None, ()) or (shape.sparse and shape.form in {"choice", "duration"}):
         return schema
-    return schema | {"default": to_text(each.default) if shape_of(each).form == "duration" else each.default}
+    return schema | {"default": to_text(each.default) if shape.form == "duration" else each.default}
 
 
 def _duration_rules(each: Field[Any]) -> list[dict[str, str]]:
@@ -137,10 +138,13 @@ def _duration_rules(each: Field[Any]) -> list[dict[str, str]]:
     valid = f"self.{name}.matches(r'{shape.pattern}')"
     least = to_text(shape.minimum or 0)
     bounds = f"duration(self.{name}) >= duration('{least}') && duration(self.{name}) <= duration('{to_text(MAX_MS)}')"
+    if shape.endless:
+        bounds = f"self.{name} == '{FOREVER}' || {bounds}"
+    wanted = f"{FOREVER} or a duration" if shape.endless else "a duration"
     most = f"{name} must be at most ten years (87600h)"
     none = ", or left out for none" if shape.minimum == 1 else ""
     return [
-        {"rule": f"!has(self.{name}) || {valid}", "message": f"{name} must be a duration {_DURATIONS}"},
+        {"rule": f"!has(self.{name}) || {valid}", "message": f"{name} must be {wanted} {_DURATIONS}"},
         {
             "rule": f"!has(self.{name}) || !{valid} || ({bounds})",
             "message": most if least == "0s" else f"{name} must be at least {least}{none}; {most}",

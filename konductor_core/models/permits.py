@@ -3,9 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, ClassVar, Literal
+from typing import TYPE_CHECKING, ClassVar, Final, Literal
 
-from konductor_core.models.base import Model, Spec, count, duration, flag, items, mapping, moment, nested_spec, text
+from konductor_core.models.base import (
+    Model,
+    Spec,
+    count,
+    duration,
+    flag,
+    items,
+    limit,
+    mapping,
+    moment,
+    nested_spec,
+    text,
+)
 from konductor_core.models.objects import Status
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.names import PRIORITY_MAX
@@ -13,9 +25,13 @@ from konductor_core.values.names import PRIORITY_MAX
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["Holder", "LockSpec", "NamespaceUse", "PermitStatus", "Policy", "Waiter"]
+__all__ = ["ABOUT_MAX_BYPASS", "Holder", "LockSpec", "NamespaceUse", "PermitStatus", "Policy", "Waiter"]
 
 Policy = Literal["Strict", "Backfill"]
+
+ABOUT_MAX_BYPASS: Final = (
+    "No request passes a waiter that is older than this, whatever its priority. The default is 1m; forever is no limit."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,11 +43,11 @@ class LockSpec(Spec):
 
     permits: ClassVar[int] = 1
     policy: ClassVar[Policy] = "Strict"
-    max_bypass_ms: ClassVar[int] = MAX_BYPASS
 
     ttl_ms: int = field(
         default=DEFAULT_TTL, metadata=duration("The TTL of a lease unless it is renewed; 0 means until it is released.")
     )
+    max_bypass_ms: int = field(default=MAX_BYPASS, kw_only=True, metadata=limit(ABOUT_MAX_BYPASS, sparse=True))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Literal
 
-from konductor_core.models.base import Column, Spec, choice, count, duration, nested_spec
-from konductor_core.models.permits import PermitStatus, Policy
+from konductor_core.models.base import Column, Spec, choice, count, duration, limit, nested_spec
+from konductor_core.models.permits import ABOUT_MAX_BYPASS, PermitStatus, Policy
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.identity import Kind
 
@@ -37,9 +37,7 @@ class SemaphoreSpec(Spec):
             "Backfill",
         ),
     )
-    max_bypass_ms: int = field(
-        default=MAX_BYPASS, metadata=duration("A waiter older than this cannot be passed by any other request.")
-    )
+    max_bypass_ms: int = field(default=MAX_BYPASS, metadata=limit(ABOUT_MAX_BYPASS))
     window_ms: int | None = field(
         default=None,
         metadata=duration(

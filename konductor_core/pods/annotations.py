@@ -208,7 +208,10 @@ class Annotation(StrEnum):
     PRIORITY = (
         "priority",
         "a whole number from -1000 to 1000",
-        "Priority of the pod in the queues of the objects that it acquires. Higher goes first; 0 by default.",
+        (
+            "Priority of the pod in the queues of the objects that it acquires. Higher goes first; 0 by default. It "
+            "passes no pod that has waited longer than the object's `maxBypass`: 1m, unless that is set."
+        ),
         "10",
     )
     ARRIVE_BARRIER = (

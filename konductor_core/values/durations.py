@@ -21,6 +21,7 @@ __all__ = [
     "DIRTY_TTL",
     "DURATION_PATTERN",
     "EXIST_TIMEOUT",
+    "FOREVER",
     "HEARTBEAT",
     "KEY_TTL",
     "MAX_BYPASS",
@@ -39,6 +40,8 @@ __all__ = [
     "about",
     "date_time",
     "is_duration",
+    "limit_ms",
+    "limit_text",
     "rfc3339",
     "timeout_ms",
     "to_ms",
@@ -113,6 +116,9 @@ PROBE_WINDOW: Final = 1 * SECOND
 DURATION_PATTERN: Final = r"^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$"
 """The form of Go, the only one that the CRDs take."""
 
+FOREVER: Final = "forever"
+"""In place of a duration that is a limit: there is none. It is stored as `MAX_MS`."""
+
 
 def to_ms(value: Duration, *, what: str = "duration") -> int:
     """Return `value` in milliseconds.
@@ -144,6 +150,16 @@ def to_ms(value: Duration, *, what: str = "duration") -> int:
 def timeout_ms(value: Duration | None, what: str = "timeout") -> int | None:
     """Return a timeout in milliseconds, or None for one that was not given."""
     return None if value is None else to_ms(value, what=what)
+
+
+def limit_ms(value: Duration, *, what: str = "duration") -> int:
+    """Return a duration or `forever` in milliseconds."""
+    return MAX_MS if value == FOREVER else to_ms(value, what=what)
+
+
+def limit_text(ms: int) -> str:
+    """Return `ms` as the text that `limit_ms` reads."""
+    return FOREVER if ms == MAX_MS else to_text(ms)
 
 
 def _from_seconds(value: float, what: str) -> int:

@@ -64,6 +64,14 @@ def test_with_backfill_only_a_head_that_is_old_is_in_the_way() -> None:
         assert any("longer than 1m, so no request may pass it any more" in line for line in lines(found)) is shown
 
 
+def test_a_priority_that_does_not_pass_an_old_waiter_is_told_the_rule() -> None:
+    queue = (waiter("slow", age=70_000), waiter("urgent", 2, priority=1000))
+    assert lines(told("urgent", permits(Kind.MUTEX, "m", (lease("a"),), queue)))[1] == (
+        "  slow has stood before it for 1m10s; priority 1000 does not pass it, because it has waited longer than "
+        "maxBypass (1m)"
+    )
+
+
 def test_a_reader_waits_behind_a_queued_writer() -> None:
     queue = (waiter("w", permits=1_000_000, mode="write"), waiter("r2", 2, mode="read"))
     found = told("r2", permits(Kind.RWMUTEX, "x", (lease("r1", mode="read"),), queue))

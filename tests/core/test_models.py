@@ -95,6 +95,12 @@ def test_a_spec_is_read_from_the_names_and_durations_of_a_manifest() -> None:
     assert SemaphoreSpec.from_dict(document) == SemaphoreSpec(2, 1_800_000, "Backfill", 90_000)
 
 
+@pytest.mark.parametrize("given,ms", [({}, MAX_BYPASS), ({"maxBypass": "0s"}, 0), ({"maxBypass": "forever"}, MAX_MS)])
+def test_a_lock_shows_its_max_bypass_only_if_it_is_set(given, ms):
+    spec = SPECS[Kind.MUTEX].from_dict(given)
+    assert (spec.max_bypass_ms, spec.to_dict()) == (ms, {"ttl": "5m", **given})
+
+
 def test_null_counts_as_absent_and_zero_needs_no_unit() -> None:
     assert BarrierSpec.from_dict({"expected": 5, "quorum": None}) == BarrierSpec(5)
     assert SemaphoreSpec.from_dict({"permits": 0, "ttl": 0}) == SemaphoreSpec(0, ttl_ms=0)

@@ -7,8 +7,11 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import WouldBlock
+from konductor_core.flows.permits import AcquireRequest
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, WAITER_TTL
+from konductor_core.values.process import Owner
+from tests.scripts.bench import Request
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench
@@ -73,6 +76,28 @@ def test_a_waiter_older_than_max_bypass_outranks_every_priority(bench: Bench) ->
     release(bench)
     assert bench.holders() == {"old": 1}
     assert bench.waiters() == ["urgent", "middle"]
+
+
+@pytest.mark.parametrize("kind", ["mutex", "rwmutex", "lease", "once", "semaphore"])
+@pytest.mark.parametrize("max_bypass,first", [(None, "old"), ("forever", "urgent"), ("2m", "urgent"), (0, "old")])
+def test_max_bypass_of_each_kind_decides_if_a_priority_passes_an_old_waiter(bench, kind, max_bypass, first):
+    handle = getattr(bench.k, kind)("x")
+    handle.define(*([1] if kind == "semaphore" else []), max_bypass=max_bypass)
+    permits = handle.status().spec.permits
+    handle.take(permits, "1h", 0, holder="other")
+    old, urgent = (
+        Request(
+            bench, AcquireRequest((bench.keys("x", handle.kind),), (permits,), holder, priority=priority, owner=Owner())
+        )
+        for holder, priority in (("old", 0), ("urgent", 1000))
+    )
+    for _ in range(3):
+        old.wait()
+        bench.clock.advance(25 * SECOND)
+    old.wait()
+    urgent.wait()
+    handle.force_release("other")
+    assert [each.holder for each in handle.status().holders] == [first]
 
 
 def test_the_aged_go_in_the_order_of_their_coming_not_of_their_priority(bench: Bench) -> None:

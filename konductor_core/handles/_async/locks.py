@@ -11,6 +11,7 @@ from konductor_core.handles._async.permits import AsyncGuardedHandle, AsyncPermi
 from konductor_core.handles.async_lease import AsyncGuard, acquiring, serve_until_lost
 from konductor_core.handles.caller import keying, lease_ttl_ms
 from konductor_core.values.amounts import MODE_PERMITS
+from konductor_core.values.durations import limit_ms
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -40,16 +41,19 @@ class AsyncLockHandle(AsyncPermitHandle):
         self,
         ttl: Duration | None = None,
         *,
+        max_bypass: Duration | None = None,
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
         owner: str = "cli",
     ) -> Defined:
-        """Create the object, or update it. `keyed` and `key_ttl` are those of `AsyncSemaphore.define`.
+        """Create the object, or update it. `max_bypass`, `keyed` and `key_ttl` are those of `AsyncSemaphore.define`.
 
         Raises `InvalidInput`, `Owned`.
         """
         given: dict[str, Any] = {} if ttl is None else {"ttl_ms": lease_ttl_ms(ttl, endless=True)}
+        if max_bypass is not None:
+            given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
         spec = cast("type[LockSpec]", models.SPECS[self.kind])
         return await self.define_spec(spec(**given, **keying(keyed=keyed, key_ttl=key_ttl)), labels, owner)
 

@@ -19,7 +19,7 @@ from konductor_core.handles.async_lease import (
 )
 from konductor_core.handles.caller import keying, lease_ttl_ms
 from konductor_core.values.clock import boottime
-from konductor_core.values.durations import timeout_ms, to_ms
+from konductor_core.values.durations import limit_ms, timeout_ms, to_ms
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_count, check_holder
 
@@ -229,7 +229,7 @@ class AsyncSemaphore(AsyncGuardedHandle):
         if ttl is not None:
             given["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
         if max_bypass is not None:
-            given["max_bypass_ms"] = to_ms(max_bypass, what="max bypass")
+            given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
         if window is not None:
             given["window_ms"] = to_ms(window, what="window")
         return await self.define_spec(models.SemaphoreSpec(max_per_namespace=max_per_namespace, **given), labels, owner)

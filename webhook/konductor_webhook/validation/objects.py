@@ -11,7 +11,7 @@ from konductor_core.gates.cycles import CycleSearch
 from konductor_core.models import SPECS, BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.base import fields_of, json_name, shape_of
 from konductor_core.models.permits import LockSpec
-from konductor_core.values.durations import DURATION_PATTERN, MIN_KEPT_TTL, to_ms, to_text
+from konductor_core.values.durations import MIN_KEPT_TTL, to_ms, to_text
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
 
@@ -53,7 +53,8 @@ def _check_durations(spec: Spec, given: Json) -> None:
     """Raise `InvalidInput` for a duration in a form that the CRD refuses. Only local checks get so far with one."""
     shapes = {json_name(each): shape_of(each) for each in fields_of(type(spec))} | dict(spec.ignored)
     for name, value in given.items():
-        if shapes[name].form == "duration" and isinstance(value, str) and not re.fullmatch(DURATION_PATTERN, value):
+        shape = shapes[name]
+        if shape.form == "duration" and isinstance(value, str) and not re.fullmatch(shape.pattern or "", value):
             raise InvalidInput(f"spec.{name} {quoted(value)} is not in the form of Go: write {to_text(to_ms(value))}")
 
 

@@ -76,6 +76,12 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxBypass:
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+                pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
               priority:
                 description: 'This has no effect. A request has a priority: konductor.io/priority, or --priority.'
                 type: integer
@@ -97,6 +103,13 @@ spec:
             - rule: '!has(self.keyTTL) || !self.keyTTL.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.keyTTL)
                 >= duration(''1s'') && duration(self.keyTTL) <= duration(''87600h''))'
               message: keyTTL must be at least 1s; keyTTL must be at most ten years (87600h)
+            - rule: '!has(self.maxBypass) || self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxBypass must be forever or a duration like 30s, 1h30m or 500ms, in lower case and without spaces:
+                write 24h for 1d, 168h for 1w'
+            - rule: '!has(self.maxBypass) || !self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')
+                || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
+                <= duration(''87600h''))'
+              message: maxBypass must be at most ten years (87600h)
           status:
             type: object
             description: The state that the controller observed last.
@@ -121,15 +134,19 @@ spec:
                 description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
                   and 168h for kinds that open.
                 type: string
-              waiting: &id007
+              maxBypass: &id007
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+              waiting: &id008
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id008
+              holdersTotal: &id009
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id009
+              holders: &id010
                 description: The holders.
                 type: array
                 items:
@@ -178,7 +195,7 @@ spec:
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
-              waiters: &id010
+              waiters: &id011
                 description: The waiters.
                 type: array
                 items:
@@ -218,7 +235,7 @@ spec:
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              namespaces: &id011
+              namespaces: &id012
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -235,34 +252,34 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id012
+              counters: &id013
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              renewals: &id013
+              renewals: &id014
                 description: The number of renewals.
                 type: integer
                 format: int64
-              transitions: &id014
+              transitions: &id015
                 description: The number of changes from one holder to another.
                 type: integer
                 format: int64
-              phase: &id015
+              phase: &id016
                 type: string
                 enum:
                 - Available
                 - Held
                 description: Held while it has a holder, else Available.
-              holder: &id016
+              holder: &id017
                 type: string
                 description: The holder; absent if there is none.
-              token: &id017
+              token: &id018
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
-              expires: &id018
+              expires: &id019
                 type: string
                 format: date-time
                 description: Until when at least, unless released; absent if for ever.
@@ -278,18 +295,19 @@ spec:
                     ttl: *id004
                     keyed: *id005
                     keyTTL: *id006
-                    waiting: *id007
-                    holdersTotal: *id008
-                    holders: *id009
-                    waiters: *id010
-                    namespaces: *id011
-                    counters: *id012
-                    renewals: *id013
-                    transitions: *id014
-                    phase: *id015
-                    holder: *id016
-                    token: *id017
-                    expires: *id018
+                    maxBypass: *id007
+                    waiting: *id008
+                    holdersTotal: *id009
+                    holders: *id010
+                    waiters: *id011
+                    namespaces: *id012
+                    counters: *id013
+                    renewals: *id014
+                    transitions: *id015
+                    phase: *id016
+                    holder: *id017
+                    token: *id018
+                    expires: *id019
               keysTotal:
                 type: integer
                 format: int64

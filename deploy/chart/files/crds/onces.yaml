@@ -69,6 +69,12 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxBypass:
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+                pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
             x-kubernetes-validations:
             - rule: '!has(self.keyTTL) || self.keyed'
               message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
@@ -84,6 +90,13 @@ spec:
             - rule: '!has(self.keyTTL) || !self.keyTTL.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.keyTTL)
                 >= duration(''1s'') && duration(self.keyTTL) <= duration(''87600h''))'
               message: keyTTL must be at least 1s; keyTTL must be at most ten years (87600h)
+            - rule: '!has(self.maxBypass) || self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxBypass must be forever or a duration like 30s, 1h30m or 500ms, in lower case and without spaces:
+                write 24h for 1d, 168h for 1w'
+            - rule: '!has(self.maxBypass) || !self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')
+                || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
+                <= duration(''87600h''))'
+              message: maxBypass must be at most ten years (87600h)
           status:
             type: object
             description: The state that the controller observed last.
@@ -108,15 +121,19 @@ spec:
                 description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
                   and 168h for kinds that open.
                 type: string
-              waiting: &id007
+              maxBypass: &id007
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+              waiting: &id008
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id008
+              holdersTotal: &id009
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id009
+              holders: &id010
                 description: The holders.
                 type: array
                 items:
@@ -165,7 +182,7 @@ spec:
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
-              waiters: &id010
+              waiters: &id011
                 description: The waiters.
                 type: array
                 items:
@@ -205,7 +222,7 @@ spec:
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              namespaces: &id011
+              namespaces: &id012
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -222,41 +239,41 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id012
+              counters: &id013
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              completedBy: &id013
+              completedBy: &id014
                 description: The runner that completed it.
                 type: string
-              doneAt: &id014
+              doneAt: &id015
                 description: The time of the completion.
                 type: string
                 format: date-time
-              result: &id015
+              result: &id016
                 description: The result that the runner reported.
                 type: string
-              failures: &id016
+              failures: &id017
                 description: The number of failed runs.
                 type: integer
                 format: int64
-              failedAt: &id017
+              failedAt: &id018
                 description: The time of the last failure.
                 type: string
                 format: date-time
-              failedBy: &id018
+              failedBy: &id019
                 description: The runner that failed last.
                 type: string
-              reason: &id019
+              reason: &id020
                 description: The reason of the failure.
                 type: string
-              listening: &id020
+              listening: &id021
                 description: The number of waiters that would not run it themselves.
                 type: integer
                 format: int64
-              listeners: &id021
+              listeners: &id022
                 description: These waiters.
                 type: array
                 items:
@@ -278,14 +295,14 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              phase: &id022
+              phase: &id023
                 type: string
                 enum:
                 - Pending
                 - Running
                 - Done
                 description: Done once completed, Running while a runner has the lease, else Pending.
-              executor: &id023
+              executor: &id024
                 type: string
                 description: The present runner, or the one that completed it; absent without one.
               keys:
@@ -300,23 +317,24 @@ spec:
                     ttl: *id004
                     keyed: *id005
                     keyTTL: *id006
-                    waiting: *id007
-                    holdersTotal: *id008
-                    holders: *id009
-                    waiters: *id010
-                    namespaces: *id011
-                    counters: *id012
-                    completedBy: *id013
-                    doneAt: *id014
-                    result: *id015
-                    failures: *id016
-                    failedAt: *id017
-                    failedBy: *id018
-                    reason: *id019
-                    listening: *id020
-                    listeners: *id021
-                    phase: *id022
-                    executor: *id023
+                    maxBypass: *id007
+                    waiting: *id008
+                    holdersTotal: *id009
+                    holders: *id010
+                    waiters: *id011
+                    namespaces: *id012
+                    counters: *id013
+                    completedBy: *id014
+                    doneAt: *id015
+                    result: *id016
+                    failures: *id017
+                    failedAt: *id018
+                    failedBy: *id019
+                    reason: *id020
+                    listening: *id021
+                    listeners: *id022
+                    phase: *id023
+                    executor: *id024
               keysTotal:
                 type: integer
                 format: int64

@@ -76,6 +76,12 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxBypass:
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+                pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
             x-kubernetes-validations:
             - rule: '!has(self.keyTTL) || self.keyed'
               message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
@@ -91,6 +97,13 @@ spec:
             - rule: '!has(self.keyTTL) || !self.keyTTL.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.keyTTL)
                 >= duration(''1s'') && duration(self.keyTTL) <= duration(''87600h''))'
               message: keyTTL must be at least 1s; keyTTL must be at most ten years (87600h)
+            - rule: '!has(self.maxBypass) || self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxBypass must be forever or a duration like 30s, 1h30m or 500ms, in lower case and without spaces:
+                write 24h for 1d, 168h for 1w'
+            - rule: '!has(self.maxBypass) || !self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')
+                || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
+                <= duration(''87600h''))'
+              message: maxBypass must be at most ten years (87600h)
           status:
             type: object
             description: The state that the controller observed last.
@@ -115,15 +128,19 @@ spec:
                 description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
                   and 168h for kinds that open.
                 type: string
-              waiting: &id007
+              maxBypass: &id007
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+              waiting: &id008
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id008
+              holdersTotal: &id009
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id009
+              holders: &id010
                 description: The holders.
                 type: array
                 items:
@@ -172,7 +189,7 @@ spec:
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
-              waiters: &id010
+              waiters: &id011
                 description: The waiters.
                 type: array
                 items:
@@ -212,7 +229,7 @@ spec:
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              namespaces: &id011
+              namespaces: &id012
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -229,23 +246,23 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id012
+              counters: &id013
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              phase: &id013
+              phase: &id014
                 type: string
                 enum:
                 - Unlocked
                 - ReadLocked
                 - WriteLocked
                 description: WriteLocked with a writer, ReadLocked with readers.
-              writer: &id014
+              writer: &id015
                 type: string
                 description: The writer; absent if there is none.
-              readers: &id015
+              readers: &id016
                 type: integer
                 format: int64
                 description: The number of readers.
@@ -261,15 +278,16 @@ spec:
                     ttl: *id004
                     keyed: *id005
                     keyTTL: *id006
-                    waiting: *id007
-                    holdersTotal: *id008
-                    holders: *id009
-                    waiters: *id010
-                    namespaces: *id011
-                    counters: *id012
-                    phase: *id013
-                    writer: *id014
-                    readers: *id015
+                    maxBypass: *id007
+                    waiting: *id008
+                    holdersTotal: *id009
+                    holders: *id010
+                    waiters: *id011
+                    namespaces: *id012
+                    counters: *id013
+                    phase: *id014
+                    writer: *id015
+                    readers: *id016
               keysTotal:
                 type: integer
                 format: int64

@@ -86,9 +86,10 @@ spec:
                 - Backfill
                 default: Strict
               maxBypass:
-                description: A waiter older than this cannot be passed by any other request.
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
                 type: string
-                pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
                 default: 1m
               window:
@@ -125,11 +126,12 @@ spec:
             - rule: '!has(self.ttl) || !self.ttl.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.ttl)
                 >= duration(''0s'') && duration(self.ttl) <= duration(''87600h''))'
               message: ttl must be at most ten years (87600h)
-            - rule: '!has(self.maxBypass) || self.maxBypass.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
-              message: 'maxBypass must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h
-                for 1d, 168h for 1w'
-            - rule: '!has(self.maxBypass) || !self.maxBypass.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') ||
-                (duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass) <= duration(''87600h''))'
+            - rule: '!has(self.maxBypass) || self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxBypass must be forever or a duration like 30s, 1h30m or 500ms, in lower case and without spaces:
+                write 24h for 1d, 168h for 1w'
+            - rule: '!has(self.maxBypass) || !self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')
+                || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
+                <= duration(''87600h''))'
               message: maxBypass must be at most ten years (87600h)
             - rule: '!has(self.window) || self.window.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
               message: 'window must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for
@@ -172,7 +174,8 @@ spec:
                 - Strict
                 - Backfill
               maxBypass: &id007
-                description: A waiter older than this cannot be passed by any other request.
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
                 type: string
               window: &id008
                 description: Grant at most `permits` in any time of this length, however long they are used. Nothing is renewed
