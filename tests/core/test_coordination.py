@@ -174,6 +174,7 @@ NEEDED = {
     "wait-mode": WAIT,
     "arrive-on": {str(Annotation.ARRIVE_BARRIER): "x"},
     "acquire-namespace": SEMAPHORE,
+    "early-release": SEMAPHORE,
     **dict.fromkeys(
         ("permits", "ttl", "acquire-timeout", "schedule-timeout", "start-timeout", "priority", "on-lost", "holder"),
         SEMAPHORE,
