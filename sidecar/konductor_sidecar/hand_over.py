@@ -46,7 +46,12 @@ def _withdraw(volume: Volume) -> bool:
 
 
 def take(volume: Volume) -> list[Grant] | None:
-    """Return the offered grants, or None without an offer. From now on, a restarted keeper finds them too."""
+    """Return the offered grants, or None without an offer. From now on, a restarted keeper finds them too.
+
+    An offer that has expired is left to `acquire`, which queues again: no app has relied on it, so nothing is lost.
+    """
+    if not volume.has(OFFER) or any(grant.seconds_left() <= 0 for grant in volume.read_grants(OFFER)):
+        return None
     try:
         os.replace(volume.path(OFFER), volume.path(LEASES))  # noqa: PTH105 - as above
     except FileNotFoundError:

@@ -178,12 +178,12 @@ class Volume:
 
         self.write(json.dumps([each._asdict() for each in grants]), name, private=True)
 
-    def read_grants(self) -> list[Grant]:
-        """Return the grants in `leases.json`; none if it is absent or malformed. Never raises."""
+    def read_grants(self, name: str = LEASES) -> list[Grant]:
+        """Return the grants in a file; none if it is absent or malformed. Never raises."""
         import json
 
         try:
-            found: list[dict[str, Any]] = json.loads(self.read(LEASES) or "[]")
+            found: list[dict[str, Any]] = json.loads(self.read(name) or "[]")
             return [Grant(**each) for each in found]
         except (ValueError, TypeError):
             return []

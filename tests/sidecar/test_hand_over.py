@@ -4,9 +4,10 @@ import signal
 
 import pytest
 
+from konductor_core.values.clock import boot_id
 from konductor_sidecar import hand_over
 from konductor_sidecar.app_exit import AppProcesses
-from konductor_sidecar.volume import Grant, Volume
+from konductor_sidecar.volume import Grant, Volume, boot_ms
 from tests.sidecar.running import UID
 from tests.support.servers import until
 
@@ -105,6 +106,13 @@ def test_a_withdrawn_offer_cannot_be_taken(tmp_path):
     volume = Volume(str(tmp_path))
     assert not hand_over.offer(volume, [Grant("mutex/m", "p", 1, 7, 1, 1, "boot")], 0)
     assert (hand_over.take(volume), volume.read_grants()) == (None, [])
+
+
+@pytest.mark.parametrize("left_ms,is_taken", [(-1, False), (600_000, True)])
+def test_an_offer_that_has_expired_is_left_to_the_acquire(tmp_path, left_ms, is_taken):
+    volume, grants = Volume(str(tmp_path)), [Grant("mutex/m", "p", 1, 7, 1, boot_ms() + left_ms, boot_id())]
+    volume.write_grants(grants, hand_over.OFFER)
+    assert (hand_over.take(volume), volume.has(hand_over.OFFER)) == ((grants, False) if is_taken else (None, True))
 
 
 def process(proc, pid, container, uid=UID):
