@@ -155,8 +155,10 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
         text += f", with priority {place.priority}"
     none = "no request of its namespace" if graph.is_passed(wait) else "no request"
     if priority > place.priority:
-        most = about(terms(status).max_bypass_ms)
-        return f"{text}; priority {priority} does not pass it, because it has waited longer than maxBypass ({most})"
+        most_ms = terms(status).max_bypass_ms
+        was_raised = graph.now_ms - wait.since_ms < most_ms
+        limit = "the maxBypass that applied when it came" if was_raised else f"maxBypass ({about(most_ms)})"
+        return f"{text}; priority {priority} does not pass it, because it has waited longer than {limit}"
     if terms(status).policy == "Backfill":
         return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so {none} may pass it any more"
     return f"{text}; turns are taken in order, so {none} may pass it"

@@ -179,8 +179,9 @@ class Annotation(StrEnum):
         "acquire-timeout",
         "a duration",
         (
-            "Timeout of the acquire, after which the pod fails. By default it has no timeout. With `0` the pod tries "
-            "once. A pod that waits unscheduled does not fail: it gets an Event, and waits on."
+            "Timeout of the acquire, after which a pod with `restartPolicy: Never` fails; any other pod queues again. "
+            "By default it has no timeout. With `0` the pod tries once. A pod that waits unscheduled does not fail: "
+            "it gets an Event, and waits on."
         ),
         "10m",
     )
@@ -279,10 +280,10 @@ class Annotation(StrEnum):
         "early-release",
         "`true` or `false` (default)",
         (
-            "With `true` the leases are released as soon as all of the pod's own containers have exited, about a "
-            "second before the kubelet would stop the keeper. The containers share one process namespace, and the pod "
-            "needs `restartPolicy: Never`. A container that ends within 50 ms may go unseen; the leases are then "
-            "released as usual."
+            "With `true` the leases are released as soon as all containers under `spec.containers` have exited, about "
+            "a second before the kubelet would stop the keeper. Native sidecars then run on without the leases. The "
+            "pod needs `restartPolicy: Never`, and its containers share one process namespace. A container that ends "
+            "within 50 ms may go unseen; the leases are then released as usual."
         ),
         "true",
     )

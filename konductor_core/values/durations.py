@@ -154,7 +154,10 @@ def timeout_ms(value: Duration | None, what: str = "timeout") -> int | None:
 
 def limit_ms(value: Duration, *, what: str = "duration") -> int:
     """Return a duration or `forever` in milliseconds."""
-    return MAX_MS if value == FOREVER else to_ms(value, what=what)
+    try:
+        return MAX_MS if value == FOREVER else to_ms(value, what=what)
+    except InvalidInput as error:
+        raise InvalidInput(f"{error}; {FOREVER} is no limit") from None
 
 
 def limit_text(ms: int) -> str:

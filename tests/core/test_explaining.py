@@ -10,7 +10,7 @@ import pytest
 
 from konductor_core.errors import NotFound
 from konductor_core.flows.scenes import Awaited
-from konductor_core.models import BarrierSpec, Holder, SemaphoreSpec
+from konductor_core.models import BarrierSpec, Holder, MutexSpec, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import (
@@ -64,11 +64,15 @@ def test_with_backfill_only_a_head_that_is_old_is_in_the_way() -> None:
         assert any("longer than 1m, so no request may pass it any more" in line for line in lines(found)) is shown
 
 
-def test_a_priority_that_does_not_pass_an_old_waiter_is_told_the_rule() -> None:
+@pytest.mark.parametrize(
+    "given,limit", [("1m", "maxBypass (1m)"), ("forever", "the maxBypass that applied when it came")]
+)
+def test_a_priority_that_does_not_pass_an_old_waiter_is_told_the_rule(given, limit):
+    spec = MutexSpec.from_dict({"maxBypass": given})
     queue = (waiter("slow", age=70_000), waiter("urgent", 2, priority=1000))
-    assert lines(told("urgent", permits(Kind.MUTEX, "m", (lease("a"),), queue)))[1] == (
-        "  slow has stood before it for 1m10s; priority 1000 does not pass it, because it has waited longer than "
-        "maxBypass (1m)"
+    assert lines(told("urgent", permits(Kind.MUTEX, "m", (lease("a"),), queue, spec=spec)))[1] == (
+        "  slow has stood before it for 1m10s; priority 1000 does not pass it, "
+        f"because it has waited longer than {limit}"
     )
 
 

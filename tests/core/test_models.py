@@ -152,6 +152,11 @@ def test_null_counts_as_absent_and_zero_needs_no_unit() -> None:
             {"keyed": True, "keyTTL": "5ms"},
             "spec.keyTTL 5ms is too short: use at least 1s",
         ),
+        (
+            Kind.MUTEX,
+            {"maxBypass": "never"},
+            "spec.maxBypass 'never' is not a duration: write it like 30s, 1h30m or 500ms; forever is no limit",
+        ),
         (Kind.BARRIER, {"expected": 2, "timeout": 30}, "spec.timeout 30 has no unit: for seconds write 30s"),
         (Kind.BARRIER, {"expected": 2, "timeout": "0s"}, "spec.timeout 0s is too short: leave it out for none"),
         (

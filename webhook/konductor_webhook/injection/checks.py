@@ -44,7 +44,7 @@ def _check_early_release(spec: Json) -> None:
     if spec.get("restartPolicy") != "Never" or may_restart(spec):
         raise InvalidInput(
             f"annotation {Annotation.EARLY_RELEASE} would let a restarted container run without its leases: "
-            "use restartPolicy Never without restart rules, or leave it out"
+            "use restartPolicy Never without restart rules, or leave the annotation out"
         )
     if spec.get("hostPID") or spec.get("shareProcessNamespace") is False:
         raise InvalidInput(
