@@ -36,9 +36,10 @@ UNUSED_FOR: Final = 30 * DAY
 RESERVE: Final = "konductor_reserve"
 RESERVE_TEXT: Final = f"""#!lua name={RESERVE}
 redis.register_function('{RESERVE}', function() return 'memory for the next version of the functions' end)
---{"x" * 500_000}
+--{"x" * 1_000_000}
 """
-"""A server at maxmemory accepts no functions. So this library occupies memory that the next version needs."""
+"""A server at maxmemory accepts no functions. So this library occupies memory that the next version needs: twice its
+text while the command is read, and the buffers of the new controllers' connections."""
 
 
 class FunctionLoader:
