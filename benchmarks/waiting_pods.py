@@ -44,7 +44,8 @@ CONNECTIONS: Final = 2
 """Connections of a client at the start of its wait: one to listen on, and one for its calls."""
 RESERVED: Final = 200
 """Open files that Redis keeps for itself, and some for this benchmark."""
-PROCESSES: Final = 3
+PROCESSES: Final = 20
+"""Thousands of threads in one process would do little but wait for its interpreter lock."""
 NAMESPACE: Final = "etl"
 BARRIER: Final = "extracted"
 SETTLE: Final = 15.0
@@ -63,10 +64,11 @@ def wait(holder):
         k.barrier("{BARRIER}").wait()
 
 threading.stack_size(262_144)
+sys.setswitchinterval(0.1)
 threads = [threading.Thread(target=wait, args=(f"pod-{{number}}",)) for number in range(int(sys.argv[2]))]
 for thread in threads:
     thread.start()
-    time.sleep(0.002)
+    time.sleep(0.05)
 for thread in threads:
     thread.join()
 print(time.monotonic())
