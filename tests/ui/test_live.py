@@ -179,6 +179,8 @@ def test_the_page_says_when_redis_is_away_and_goes_on_when_it_is_back(
     server = fresh_server()
     served = serve(cli, KONDUCTOR_REDIS_URL=server.url)
     assert cli("semaphore", "create", "load", "--permits=2", KONDUCTOR_REDIS_URL=server.url).code == 0
+    with server.client() as client:
+        client.save()  # if it were made anew, its page could be opened before the feed knows it
     for path, shown in (("/etl", "0 of 2 in use"), ("/etl/semaphore/load", "0 of 2 in use"), ("/", "1 object")):
         page.goto(served.page(path))
         expect(page.get_by_text(shown).first).to_be_visible()
@@ -186,8 +188,8 @@ def test_the_page_says_when_redis_is_away_and_goes_on_when_it_is_back(
         expect(page.get_by_role("alert")).to_contain_text("No connection to Redis since")
         expect(page.get_by_text(shown).first).to_be_visible()
         server.start()
-        assert cli("semaphore", "create", "load", "--permits=2", KONDUCTOR_REDIS_URL=server.url).code == 0
         expect(page.get_by_role("alert")).to_have_count(0)
+        expect(page.get_by_text(shown).first).to_be_visible()
 
 
 def test_nothing_is_called_absent_before_all_objects_were_read(
