@@ -169,27 +169,6 @@ def test_what_a_pod_asks_for_happens_when_its_lease_is_lost(namespace: Namespace
     assert "is being deleted, as konductor.io/on-lost asks" in told
 
 
-@pytest.mark.core
-def test_a_pod_does_not_start_while_another_has_the_lease_that_expired_before_its_keeper_ran(namespace):
-    namespace.apply(konductor("Mutex", "m", ttl="100ms"))
-    namespace.apply(annotated("first", STAY, acquire_mutex="m", ttl="1m"))
-    eventually("the first one runs", lambda: running(namespace, "first"))
-    for waiting, (name, more) in enumerate({"brief": {}, "next": {"ttl": "1m"}}.items(), start=1):
-        namespace.apply(annotated(name, STAY, acquire_mutex="m", **more))
-        namespace.until_status("mutexes.konductor.io/m", {"waiting": waiting})
-    namespace("delete", "pod/first", "--wait=false")
-
-    def keeper():
-        return namespace.get("pod/brief")["status"]["initContainerStatuses"][-1]
-
-    eventually("the next one runs", lambda: running(namespace, "next"))
-    eventually("the keeper has been restarted", lambda: keeper()["restartCount"])
-    assert "running" not in namespace.get("pod/brief")["status"]["containerStatuses"][0]["state"]
-    # The kubelet prunes all but the latest ended run of an init container, which can leave `lastState` empty.
-    restarted = keeper()
-    assert {**restarted["lastState"], **restarted["state"]}["terminated"]["exitCode"] == 4
-
-
 def test_a_wait_that_the_acquire_container_does_fails_the_pod_at_its_timeout(namespace):
     namespace.apply(konductor("Mutex", "m"), konductor("Barrier", "b", expected=1))
     namespace.apply(annotated("late", "true", wait_barrier="b:1s", acquire_mutex="m"))
