@@ -140,6 +140,7 @@ def test_a_signals_exception_reaches_the_program_and_leaves_nothing(world, any_s
 
     def is_interrupted():
         try:
+            gc.disable()  # Python drops an exception in a generator of an earlier round that the collector closes
             sys.setprofile(striker)
             CALLS[name](k, world)
         except WaitTimeout:
@@ -148,6 +149,7 @@ def test_a_signals_exception_reaches_the_program_and_leaves_nothing(world, any_s
             return True
         finally:
             sys.setprofile(None)
+            gc.enable()
         return False
 
     def is_clean():
