@@ -63,6 +63,16 @@ def test_heartbeats_and_messages_share_one_connection(server):
         assert [client["id"] for client in connections()] == [first["id"]]
 
 
+def test_a_probe_just_before_a_heartbeat_has_time_for_its_reply(any_server, monkeypatch):
+    monkeypatch.setattr(latches, "HEARTBEAT", 20)
+    with Proxy(any_server) as proxy, waiting(any_server, proxy.url) as connections:
+        until(lambda: is_merged(connections), "one connection does both")
+        (first,) = connections()
+        proxy.delay(0.03)
+        heartbeats(any_server, 10)
+        assert [client["id"] for client in connections()] == [first["id"]]
+
+
 def test_a_client_that_has_had_a_lease_keeps_its_connection_for_calls(server):
     with waiting(server, holds=True) as connections:
         heartbeats(server, 5)

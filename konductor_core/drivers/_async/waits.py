@@ -18,6 +18,7 @@ from konductor_core.drivers.tasks.connection import AsyncConnection
 from konductor_core.drivers.tasks.runtime import AsyncFlag
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, Borrowed
 from konductor_core.flows.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
+from konductor_core.flows.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
 
@@ -96,7 +97,7 @@ class AsyncSession:
         server = await self._servers.owner(step.keys[0] if isinstance(step, Block) else step.channel, connect_until)
         held = self._held
         if isinstance(step, Listen) and not (held and held.carries_calls):
-            await server.probe(step.channel, step.seconds)
+            await server.probe(step.channel, max(step.seconds, MIN_CALL_TIMEOUT))
         if held and (server is not self._server or held.place != server.pool.place or isinstance(step, Subscribe)):
             self.close()
         self._server, held = server, self._held

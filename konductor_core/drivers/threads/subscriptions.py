@@ -15,6 +15,7 @@ from redis.exceptions import TimeoutError as RedisTimeoutError
 
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT, Borrowed
 from konductor_core.flows.steps import RESUBSCRIBED, Answer
+from konductor_core.flows.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
 
@@ -48,7 +49,7 @@ class Subscription(Borrowed["Connection"]):
     def listen(self, seconds: float) -> str | None:
         """Return the next message, or None after at most `seconds`. Raises `RedisError`."""
         if boottime() >= self._due:
-            until = boottime() + min(seconds / 2, PROBE_TIMEOUT)
+            until = boottime() + min(max(seconds, MIN_CALL_TIMEOUT) / 2, PROBE_TIMEOUT)
             if self._probe(until) if self.connection.has_pushes else self._merge(until):
                 return RESUBSCRIBED
             seconds = max(0.0, seconds - PROBE_TIMEOUT)
