@@ -394,6 +394,7 @@ components:
       additionalProperties: false
       properties:
         code: {type: string, description: 'The kind of error, for programs: not-found, timeout, would-block, lease-lost …'}
+        winner: {type: string, description: The holder that has superseded the request.}
         error: {type: string, description: The error message.}
         hint: {type: string, description: The remedy.}
     Head:
@@ -518,6 +519,7 @@ components:
           token: {type: integer, description: The fencing token; it grows with every grant.}
           ttl: {$ref: '#/components/schemas/Duration'}
           expiresIn: {$ref: '#/components/schemas/Duration', description: Remaining time unless renewed; absent for a lease without expiry.}
+          supersededBy: {type: string, description: The newer holder that has asked for the release of a mutex.}
     HeldLease:
       allOf:
       - $ref: '#/components/schemas/Lease'

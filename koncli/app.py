@@ -200,11 +200,11 @@ class App:
         """Return the reference of the object that a command uses. Its key is that of the run if none was named."""
         return self.handle(self.ref(kind, name)).resolve()
 
-    def handle(self, ref: ObjectRef, *, whole: bool = False) -> Handle:
-        """Return the handle of one object of any kind; `whole` is that of `client`."""
+    def handle(self, ref: ObjectRef, *, whole: bool = False, as_pod: bool = False) -> Handle:
+        """Return the handle of one object of any kind; `whole` is that of `client`, `as_pod` of the library."""
         kind = Kind(ref.kind)
         client = self.client(ref.namespace, f"{kind.plural}.{GROUP} {ref.name}", whole=whole)
-        handle: Handle = getattr(client, kind.key)(**self.named(ref))
+        handle: Handle = getattr(client.as_pod() if as_pod else client, kind.key)(**self.named(ref))
         return handle
 
     def states(self, ref: ObjectRef) -> list[Status]:
@@ -218,9 +218,9 @@ class App:
         """Return the arguments with which the library's client names an object."""
         return {"name": ref.name, "key": ref.key or None}
 
-    def permits(self, ref: ObjectRef) -> PermitHandle:
+    def permits(self, ref: ObjectRef, *, as_pod: bool = False) -> PermitHandle:
         """Return the handle of an object that grants permits."""
-        return cast("PermitHandle", self.handle(ref))
+        return cast("PermitHandle", self.handle(ref, as_pod=as_pod))
 
     def find(self, target: ObjectRef) -> list[ObjectRef]:
         """Return the object that a target names, or with an empty name all existing objects of its kind."""

@@ -24,7 +24,7 @@ TEXT = """Coordinate Jobs and Pods: barriers, semaphores, leases and locks in Re
 Redis is that of --redis-url or KONDUCTOR_REDIS_URL, else that of the cluster to which kubectl connects.
 
 Exit codes: 0 done, 1 unexpected, 2 not found, 3 timed out, 4 denied, 5 Redis unavailable,
-6 failed or lost, 64 usage, 130 and 143 interrupted.
+6 failed or lost, 7 superseded, 64 usage, 130 and 143 interrupted.
 """
 
 

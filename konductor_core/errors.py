@@ -19,6 +19,7 @@ KonductorError                 1  error
 │   ├── GateFailed             6  gate-failed
 │   ├── LeaseLost              6  lease-lost
 │   └── Replaced               6  replaced          the object was reset or created again during a wait
+├── Superseded                 7  superseded        `onConflict` of a mutex has ended the request for another
 ├── Unreadable                 1  unreadable        Redis holds content that Konductor did not write
 └── InvalidInput              64  invalid-input
     └── KeyNeeded             64  key-needed        the object is keyed, and neither a key nor a run was named
@@ -53,6 +54,7 @@ __all__ = [
     "NotShared",
     "Owned",
     "Replaced",
+    "Superseded",
     "Unavailable",
     "Unreadable",
     "WaitGroupFailed",
@@ -229,6 +231,21 @@ class Replaced(Failed):
     """The object was reset or replaced during a wait that was bound to its earlier epoch."""
 
     code = "replaced"
+
+
+class Superseded(KonductorError):  # noqa: N818
+    """A mutex with `onConflict` has ended the request, or the work under its lease. `winner` is the other holder."""
+
+    exit_code = 7
+    code = "superseded"
+
+    def __init__(self, message: str, *, hint: str | None = None, winner: str = "") -> None:
+        super().__init__(message, hint=hint)
+        self.winner = winner
+
+    def to_dict(self) -> dict[str, str]:
+        """Return the error as `koncli -o json` prints it on stderr, with its `winner`."""
+        return super().to_dict() | ({"winner": self.winner} if self.winner else {})
 
 
 class Unreadable(KonductorError):  # noqa: N818

@@ -18,10 +18,14 @@
 -- Semaphore, Lease, Mutex, RWMutex and Once grant permits.
 --@include lib/guests
 --@include lib/shares
+--@include lib/member_lists
 --@include lib/grace
 --@include pulse_note
 --@include lib/permits
 --@include lib/leases
+--@include lib/membership
+--@include lib/holds
+--@include lib/newest
 --@include lib/requests
 --@include lib/contenders
 --@include lib/claims
@@ -32,15 +36,17 @@
 --@include lib/shortcuts
 --@include permit_release
 --@include permit_renew
---@include permit_cancel
 --@include permit_reclaim
+--@include permit_hold
 --@include permit_lost
 --@include permit_read
 --@include awaited_read
 
 --@include lib/holding
 --@include lib/enqueue
+--@include lib/conflicts
 --@include permit_acquire
+--@include permit_cancel
 --@include permit_heartbeat
 
 --@include permit_define

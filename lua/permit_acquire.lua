@@ -1,32 +1,41 @@
 -- Acquires permits of one object or several, all or nothing. The same call with the same request id keeps a waiter's
 -- place, confirms a grant made while it waited, or repeats the reply. A parked request is always queued first.
+-- Of the options, `client` tells members in one pod or on one host apart; `work` and `time` are those of lib/conflicts;
+-- with `hold`, the leases outlast the pod: see lib/holds.
 -- KEY: object
--- ARGV: request holder mode priority ttl pod uid node permits (object permits)*
+-- ARGV: request holder mode priority ttl pod uid node permits (object permits)* (option value)*
 -- REPLY: code next_change_ms object position waiting in_use permits (token expires_in_ms)*, or for a waiter now_ms
 -- REPLY: after now_ms, a try that a window refuses has retry_after_ms
 -- REPLY: with a cap, that is -1 for other replies; the permits that the holder's namespace uses and the cap follow
+-- REPLY: a request that is superseded has all of these, and then the winner
+-- REPLY: a grant has a next_change_ms if its holder may be asked to stop: the time between its looks for that
 -- REPLY: expires_in_ms is -1 for a lease without an end, and -2 for a start, which ends by itself
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
 
 --@import claims: stand_guard
+--@import conflicts: conflicts
 --@import contenders: BACKFILL_SCAN, has_contender
---@import enqueue: challenge, join_queues, keep_request, use_reservation
+--@import enqueue: challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation
 --@import finish: finish, look_again, note_look
 --@import guests: is_uninvited
 --@import holding: first_item, is_of_predecessor, keep_all, lease_of
+--@import holds: holds
 --@import journal: announce, record
 --@import key_lists: key_lists
 --@import keys: MAKES, keys
---@import leases: add_lease, describe_lease, grant, is_cancelled, moment_for
---@import names: is_parked, namespace_of
+--@import leases: add_lease, describe_lease, grant, moment_for
+--@import member_lists: member_name
+--@import names: is_parked, namespace_of, request_key
 --@import permit_lifecycle: lifecycle
 --@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named
 --@import permits: object_of_key, return_lease
 --@import places: stands_in
---@import requests: forget_waiter, leave_queue, read_request
+--@import requests: forget_waiter, leave_queue, read_request, wake_followers
 --@import shares: shares
 --@import shortcuts: acquire_shortcut
 --@import turns: serve
+
+local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to stop
 
 -- Opens the objects of a request, and creates the keys among them.
 local function open_items(asked)
@@ -40,17 +49,32 @@ local function open_items(asked)
   end
 end
 
+-- Adds the further objects and the options in the arguments to a request.
+local function read_pairs(asked)
+  for i = 11, #ARGV, 2 do
+    local name = ARGV[i - 1]
+    if name == 'time' or name == 'hold' then
+      asked[name] = whole(i, name, 0)
+    elseif name == 'client' or name == 'work' then
+      asked[name] = ARGV[i]
+    else
+      asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
+    end
+  end
+  check_count(#asked.items)
+end
+
 -- Returns the request as its arguments describe it, with the objects opened.
 local function read_arguments()
-  check_count((#ARGV - 7) / 2)
   local asked = {
     id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
     priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
-    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], items = {{permits = whole(9, 'permits', 1)}},
+    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], items = {{permits = whole(9, 'permits', 1)}}, client = '', work = '',
   }
-  for i = 11, #ARGV, 2 do
-    asked.items[#asked.items + 1] = {id = ARGV[i - 1], permits = whole(i, 'permits', 1)}
-  end
+  read_pairs(asked)
+  asked.member = member_name(asked.pod, asked.uid, asked.node, asked.client)
+  -- A request that was cancelled must not be granted by an acquire that arrives late.
+  asked.is_cancelled, asked.is_known = unpack(call('HMGET', request_key(asked.id), 'cancelled', 'holder'))
   if #asked.items == 1 then
     open_items(asked)
   else
@@ -77,7 +101,8 @@ end
 local function grant_at_once(asked)
   local permits, object = asked.items[1].permits, asked.items[1].object
   if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
-    or is_parked(asked.id) or is_cancelled(asked.id) or is_uninvited(asked.holder) then
+    or is_parked(asked.id) or asked.is_cancelled or asked.is_known or asked.hold or object.conflict
+    or is_uninvited(asked.holder) then
     return nil
   end
   local moment = moment_for(asked, object)
@@ -117,6 +142,11 @@ local function awaited_by(asked)
 end
 
 local function wait_in_line(asked)
+  local leader, at = leader_of(asked)
+  local following = leader and follow(asked, leader, at)
+  if following then
+    return following, at, following == PROBING and PROBE_WINDOW or nil
+  end
   for _, item in ipairs(asked.missing or asked.items) do
     local holder = entry_of(item.object, asked)
     local rival = call('HGET', item.object.waiting, holder)
@@ -125,7 +155,9 @@ local function wait_in_line(asked)
       leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
     elseif rival and rival ~= asked.id then
       local code, next_change = challenge(asked, item.object, rival)
-      if code then
+      if code == DUPLICATE and asked.hold then
+        return PROBING, item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
+      elseif code then
         return code, item.object, next_change
       end
     end
@@ -194,7 +226,7 @@ local function continue(asked)
       return item.lease and item.lease.request ~= asked.id and item.lease.request ~= 'pod/' .. asked.uid
     end)
     if other then
-      return FIXED, other
+      return asked.hold and PROBING or FIXED, other, asked.hold and PROBE_WINDOW
     end
     give_back_rest(asked)
   end
@@ -203,7 +235,7 @@ end
 
 -- Returns a code, the object that decided it and, for a refusal, the moment to look again.
 local function decide(asked)
-  if is_cancelled(asked.id) then
+  if asked.is_cancelled then
     return CANCELLED
   end
   local done = first_item(asked, function(item) return item.object.done end)
@@ -237,15 +269,43 @@ local function decide(asked)
   if small then
     return IMPOSSIBLE, small
   end
+  local contested = conflicts.judge(asked)
+  if contested then
+    return SUPERSEDED, contested
+  end
   local busy = absent or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
     or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
-  if not busy and not is_parked(asked.id) then
-    return grant_now(asked)
-  elseif asked.mode == 'try' then
+  if busy and asked.mode == 'try' then
     call('HINCRBY', busy.meta, 'refusals', 1)
     return REFUSED, busy
   end
+  conflicts.win(asked)
+  if not busy and not is_parked(asked.id) then
+    return grant_now(asked)
+  end
   return wait_in_line(asked)
+end
+
+-- Decides for a pod of a hold. It queues only for what the hold lacks, and then joins all leases.
+local function decide_for_hold(asked)
+  local code, object = holds.objection(asked)
+  if code then
+    return code, object
+  end
+  local all, next_change = asked.items
+  asked.items = holds.lacking(asked)
+  drop_outdated(asked)
+  code, object, next_change = decide(asked)
+  if code == GRANTED and #asked.items < #all then
+    asked.items, CALLER_TOKENS = all, false
+    code, object, next_change = continue(asked)
+  end
+  for _, item in ipairs(code == GRANTED and not is_parked(asked.id) and all or {}) do
+    if not item.object.window then
+      holds.begin(item.object, asked.holder)
+    end
+  end
+  return code, object, next_change
 end
 
 -- Returns when enough starts have left an object's window for `permits` more.
@@ -309,6 +369,7 @@ end
 local function granted(asked, object)
   local reply = {GRANTED, -1, object.id, 1, 0, in_use(object), object.permits}
   for i, item in ipairs(asked.items) do
+    reply[2] = item.object.conflict == 'Replace' and STOP_CHECK or reply[2]
     reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
     reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
   end
@@ -322,8 +383,12 @@ operation('permit_acquire', GROWS, function()
     return reply
   end
   CALLER = not is_parked(asked.id) and asked.id
-  local code, object, next_change = decide(asked)
+  local code, object, next_change = (asked.hold and decide_for_hold or decide)(asked)
   object = object or asked.items[1].object
+  local winner = code == SUPERSEDED and conflicts.lose(asked, object)
+  if code == GRANTED and asked.is_known then
+    wake_followers(asked.id)
+  end
   CALLER_AT = CALLER and code == QUEUED and object
   finish()
   if code == GRANTED then
@@ -342,7 +407,9 @@ operation('permit_acquire', GROWS, function()
     code, next_change, object.id, rank + 1, call('ZCARD', object.queue), in_use(object), object.permits, text(NOW),
     code == REFUSED and retry_after(asked) or nil,
   }
-  if object.cap then
+  if winner then
+    reply[9], reply[10], reply[11], reply[12] = -1, 0, 0, winner
+  elseif object.cap then
     reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
   end
   return reply

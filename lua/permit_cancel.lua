@@ -1,9 +1,10 @@
--- Cancels a request: it leaves every queue at once and returns a grant made in the same moment.
+-- Cancels a request: it leaves every queue at once and returns a grant made in the same moment. Its followers wait on.
 -- KEY: object
 -- ARGV: request holder reason object*
 -- REPLY: code next_change_ms
 -- GUARANTEE: afterwards the request holds nothing and never will, even if its acquire is still on its way.
 
+--@import enqueue: pass_place
 --@import finish: finish
 --@import journal: record
 --@import key_lists: key_lists
@@ -34,6 +35,7 @@ operation('permit_cancel', FREES, function()
   for i = 4, #ARGV do
     object_named(ARGV[i])
   end
+  pass_place(request)
   for _, object in ipairs(OBJECTS) do
     withdraw(object, request, holder, reason)
     key_lists.unwant(object, request)

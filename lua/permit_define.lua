@@ -1,6 +1,6 @@
 -- Creates or updates an object that grants permits. Growing wakes waiters; shrinking never revokes a lease.
 -- KEY: object
--- ARGV: owner labels permits ttl policy bypass keyttl window cap
+-- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict
 -- REPLY: code next_change_ms epoch owner, or if its kind of leases cannot change, 'keyed' or ''
 -- GUARANTEE: no-op if equal; only its custom resource may change an owned object; a new uid starts a new epoch, which
 -- takes over the living leases.
@@ -19,7 +19,7 @@ local function changes_kind(object, spec)
 end
 
 local function differs(object, spec)
-  if changes_kind(object, spec) or object.cap and not spec.cap then
+  if changes_kind(object, spec) or object.cap and not spec.cap or object.conflict and not spec.conflict then
     return true
   end
   for field, value in pairs(spec) do
@@ -76,11 +76,7 @@ local function define(object, owner, spec)
 end
 
 operation('permit_define', GROWS, function()
-  local spec = {
-    labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
-    bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7),
-    window = lifecycle.optional(8, 'window'), cap = lifecycle.optional(9, 'cap'),
-  }
+  local spec = lifecycle.read_spec()
   local object = object_of_key()
   local code, owner = define(object, ARGV[1], spec)
   if code == UNFINISHED then

@@ -1,15 +1,18 @@
 -- Restores an object that Redis has lost, from its last status: its epoch, each lease for one more ttl, and a
--- completion. Each lease is: holder token permits since ttl pod uid node. Nothing is granted during `pause`.
+-- completion. Each lease is: holder token permits since ttl pod uid node client hold members. Nothing is granted during
+-- `pause`. The state is: done by result pause latest.
 -- KEY: object
--- ARGV: owner labels permits ttl policy bypass keyttl window cap within epoch created done by result pause leases*
+-- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict within epoch created state leases*
 -- REPLY: code next_change_ms epoch owner restored
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
 
 --@import finish: finish, next_moment
 --@import guests: pod_fields
+--@import holds: holds
 --@import journal: record, set, wake
 --@import keys: keys
 --@import leases: add_lease, moment_after, set_permits
+--@import member_lists: MEMBER, MEMBERS_LIMIT, member_name
 --@import names: lease_key
 --@import permit_lifecycle: lifecycle, object_for
 --@import permits: in_use
@@ -17,32 +20,47 @@
 --@import restore: restore
 --@import retries: recall
 
-local ROW = 8
+local ROW = 11
 
 -- Returns the state to restore. All arguments are checked before the first write.
 local function read_arguments()
   local lost = {
-    spec = {
-      owner = ARGV[1], labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)),
-      policy = ARGV[5], bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7),
-      window = lifecycle.optional(8, 'window'), cap = lifecycle.optional(9, 'cap'),
-    },
-    epoch = text(whole(11, 'epoch', 0)), created = text(whole(12, 'created', 0)), done = whole(13, 'done', 0),
-    executor = ARGV[14], result = ARGV[15], pause = whole(16, 'pause', 0), leases = {},
+    spec = lifecycle.read_spec(), within = ARGV[11], epoch = text(whole(12, 'epoch', 0)),
+    created = text(whole(13, 'created', 0)), done = whole(14, 'done', 0), executor = ARGV[15], result = ARGV[16],
+    pause = whole(17, 'pause', 0), latest = ARGV[18], leases = {},
   }
-  for i = 17, #ARGV, ROW do
+  lost.spec.owner = ARGV[1]
+  for i = 19, #ARGV, ROW do
     lost.leases[#lost.leases + 1] = {
       holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
       since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
-      node = ARGV[i + 7],
+      node = ARGV[i + 7], client = ARGV[i + 8], hold = whole(i + 9, 'hold', 0, 1) == 1, members = ARGV[i + 10],
     }
   end
   return lost
 end
 
--- True if the holder released its lease while the object was missing; that left a tombstone.
-local function was_released(object, lease)
-  return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= lease.since
+-- True if the holder, or one of its members, released the lease while the object was missing; that left a tombstone.
+local function was_released(object, lease, member)
+  local tombstone = 'released/' .. lease.holder .. (member and '\n' .. member or '')
+  return (tonumber(recall(object, tombstone) or '') or 0) >= lease.since
+end
+
+-- True if a lease is still in use. A shared one gets the list of its members that are `left`.
+local function is_in_use(object, lease)
+  if was_released(object, lease) then
+    return false
+  elseif lease.members == '' and not lease.hold then
+    return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
+  end
+  lease.left = {}
+  for member in string.gmatch(lease.members, '[^\n]+') do
+    if #lease.left == MEMBERS_LIMIT then
+      break
+    end
+    lease.left[#lease.left + 1] = not (may_go_on() and was_released(object, lease, member)) and member or nil
+  end
+  return lease.hold or #lease.left > 0
 end
 
 -- Sends a waiter with the name of a restored lease to ask again; it continues with that lease.
@@ -65,6 +83,16 @@ local function bring_back(object, lease)
   call('UNLINK', twin)
   call('HSET', twin, 'token', text(lease.token), 'permits', text(lease.permits), 'since', text(lease.since), 'ttl',
     text(lease.ttl), 'request', '', pod, lease.pod, uid, lease.uid, 'node', lease.node)
+  if lease.client ~= '' then
+    call('HSET', twin, 'client', lease.client)
+  end
+  for _, member in ipairs(lease.left or {}) do
+    call('HSET', twin, 'shared', '1', MEMBER .. member, end_of(moment))
+  end
+  if lease.hold then
+    call('HSET', twin, 'shared', '1', 'hold', '1')
+    holds.note(object, lease.holder, NOW)
+  end
   if moment ~= math.huge then
     call('PEXPIREAT', twin, text(moment))
   end
@@ -75,7 +103,7 @@ end
 local function fill_window(object)
   bring_back(object, {
     holder = 'before the loss', token = object.token, permits = object.permits, since = NOW, ttl = object.window,
-    pod = '', uid = '', node = '',
+    pod = '', uid = '', node = '', client = '',
   })
 end
 
@@ -84,12 +112,15 @@ local function revive(object, lost)
   lifecycle.begin_epoch(object)
   lifecycle.end_ttls(object)
   object.epoch = lost.epoch
-  keys.list_restored(object, lost.spec, ARGV[10])
+  keys.list_restored(object, lost.spec, lost.within)
   lifecycle.write_spec(object, lost.spec)
   call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
   local pause = math.max(lost.pause, object.keyed and object.window or 0)
   if pause > 0 then
     set(object, 'resumes', text(NOW + pause))
+  end
+  if lost.latest ~= '' then
+    set(object, 'latest', lost.latest)
   end
   if object.window and object.permits > 0 then
     fill_window(object)
@@ -100,7 +131,7 @@ local function revive(object, lost)
   end
   local restored = 0
   for _, lease in ipairs(lost.leases) do
-    if not was_released(object, lease) then
+    if is_in_use(object, lease) then
       bring_back(object, lease)
       restored = restored + 1
     end

@@ -2,8 +2,9 @@
 -- KEY: object
 -- ARGV: holders_limit waiters_limit
 -- REPLY: code next_change_ms now_ms in_use holders_total waiters_total fields_count (field value)*
--- REPLY: holders_count (holder expires_ms token permits since ttl pod uid node claim)*
--- REPLY: waiters_count (holder request permits priority since pod)*
+-- REPLY: holders_count (holder expires_ms token permits since ttl pod uid node claim client hold members)*
+-- REPLY: waiters_count (holder request permits priority since pod followers)*
+-- REPLY: members and followers are names of members, one on each line
 -- REPLY: namespaces_count (namespace in_use waiting)*
 -- REPLY: listening listeners_count (request who)*
 -- GUARANTEE: consistent within itself; lists are bounded, totals are not.
@@ -11,10 +12,11 @@
 --@import finish: finish, next_moment
 --@import journal: read_fields
 --@import listeners: append_listeners, listening
+--@import membership: membership
 --@import names: lease_key
 --@import permit_lifecycle: object_for
 --@import permits: in_use
---@import requests: request_of
+--@import requests: followers_of, request_of
 --@import shares: shares
 
 local NAMESPACES = 100
@@ -31,13 +33,22 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim', 'guestpod', 'guestuid'))
-    t[5], t[6] = t[9] or t[5], t[10] or t[6]
+      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid'))
+    t[5], t[6] = t[12] or t[5], t[13] or t[6]
+    t[11] = t[11] and table.concat(membership.list(lease_key(object, rows[i])), '\n')
     append(reply, {rows[i], rows[i + 1]})
-    for field = 1, 8 do
+    for field = 1, 11 do
       reply[#reply + 1] = t[field] or ''
     end
   end
+end
+
+local function followers_text(request)
+  local names = {}
+  for i, follower in ipairs(request.followed and may_go_on() and followers_of(request.id) or {}) do
+    names[i] = follower.value
+  end
+  return table.concat(names, '\n')
 end
 
 -- Returns the waiters in the order in which they will be served.
@@ -48,7 +59,7 @@ local function waiters_of(object, limit)
     for _, item in ipairs(request and request.items or {}) do
       if item.id == object.id then
         append(list, {request.holder, request.id, text(item.permits), text(request.priority), text(request.since),
-          request.pod})
+          request.pod, followers_text(request)})
       end
     end
   end
@@ -100,7 +111,7 @@ operation('permit_read', FREES, function()
   }
   append(reply, fields)
   append_holders(reply, object, object.window and 0 or holders_limit)
-  reply[#reply + 1] = #waiters / 6
+  reply[#reply + 1] = #waiters / 7
   append(reply, waiters)
   append_namespaces(reply, object)
   -- Some waiters of a once only wait until it is done, and stand in no queue.

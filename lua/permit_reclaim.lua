@@ -1,29 +1,42 @@
--- Ends a lease whose pod has ended, and grants its permits to the next waiters.
+-- Removes an ended pod from the members of a lease. If it was the last, the permits go to the next waiters.
 -- KEY: object
 -- ARGV: holder token uid
 -- REPLY: code next_change_ms
 -- GUARANTEE: ends only the lease that was looked at; one of another pod, or a later grant, stays.
 
 --@import finish: finish, next_moment
---@import guests: read_pod
 --@import journal: record
---@import names: lease_key
+--@import membership: membership
 --@import permits: object_of_key, return_lease
 --@import requests: forget_waiter
+
+-- Returns whether the lease lives on, and whether the pod was a member.
+local function remove_pod(lease, uid)
+  if lease.member then
+    local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
+    return not has_ended, has_ended
+  end
+  return membership.leave(lease, function(name) return uid ~= '' and string.match(name, '^%S*') == uid end)
+end
 
 operation('permit_reclaim', FREES, function()
   local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
   local object = object_of_key()
-  local current = call('HGET', lease_key(object, holder), 'token')
-  local _, owner = read_pod(lease_key(object, holder))
-  local code = NOT_HELD
-  if not object.window and current == token and (owner or '') == uid and return_lease(object, holder) then
-    record(object, 'reclaimed', holder, token, '', uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended')
+  local lease, lives_on, has_left = membership.read(object, holder), true, false
+  if not object.window and lease and lease.token == token then
+    lives_on, has_left = remove_pod(lease, uid)
+  end
+  if has_left then
+    local why = uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended'
+    if lives_on then
+      record(object, 'left', holder, token, '', why)
+    else
+      record(object, 'reclaimed', holder, token, '', why)
+    end
     if not call('ZSCORE', object.queue, holder) then
       forget_waiter(object, holder)
     end
-    code = RELEASED
   end
   finish()
-  return {code, until_moment(next_moment(object))}
+  return {has_left and RELEASED or NOT_HELD, until_moment(next_moment(object))}
 end)

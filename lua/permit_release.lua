@@ -1,46 +1,59 @@
--- Releases a holder's permits and grants them to the next waiters.
+-- Releases a holder's permits and grants them to the next waiters. With a member, only if no other member is left.
 -- KEY: object
--- ARGV: request holder token event detail
+-- ARGV: request holder token event detail member?
 -- REPLY: code next_change_ms
 -- GUARANTEE: frees before any other write; a retry gets the first reply; never frees twice.
 
 --@import finish: finish
 --@import journal: announce, record
 --@import keys: USES
---@import names: is_parked, lease_key, request_key, wake_key
+--@import membership: membership
+--@import names: is_parked, request_key, wake_key
 --@import permit_lifecycle: object_for
 --@import permits: conclude, return_lease
 --@import requests: forget_waiter
 --@import retries: recall, remember
 --@import shortcuts: release_shortcut
 
+-- Lets a member leave. Returns true if the lease lives on without it.
+local function leave(lease, member)
+  if lease.member then
+    return member ~= lease.member and not lease.claimed
+  end
+  return (membership.leave(lease, function(name) return name == member end))
+end
+
 -- Frees the holder's lease; with a token, only the lease that has it. Returns the code of the reply, or nil if there is
 -- no such lease.
-local function free(object, request, holder, token, event, detail)
-  local twin = call('HMGET', lease_key(object, holder), 'token', 'claim', 'request')
-  if (token ~= '' and token ~= twin[1]) or not return_lease(object, holder) then
+local function free(object, request, holder, token, event, detail, member)
+  local lease = membership.read(object, holder) or {token = '', member = member}
+  if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
     return nil
+  elseif member and leave(lease, member) then
+    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
+  else
+    return_lease(object, holder)
   end
-  if twin[2] and not call('ZSCORE', object.queue, holder) then
+  if lease.claimed and not call('ZSCORE', object.queue, holder) then
     forget_waiter(object, holder)
     -- With its token by the waiter itself, which began before it had confirmed: nothing else knows that. And a pod that
     -- has not started must not return to its former place, where it would get the same permits again.
-    if token ~= '' or is_parked(twin[3]) then
-      call('UNLINK', request_key(twin[3]), wake_key(twin[3]))
+    if token ~= '' or is_parked(lease.request) then
+      call('UNLINK', request_key(lease.request), wake_key(lease.request))
     end
   end
   remember(object, request, RELEASED)
-  record(object, event, holder, twin[1] or '', '', detail)
+  record(object, event, holder, lease.token, '', detail)
   return RELEASED
 end
 
 -- Returns why a release freed nothing. It leaves a tombstone for a later import.
-local function explain(object, request, holder)
+local function explain(object, request, holder, member)
   local expired = object.epoch and recall(object, 'expired/' .. holder) == object.epoch
     and not call('ZSCORE', object.leases, holder)
   local code = expired and EXPIRED or object.epoch and NOT_HELD or ABSENT
   remember(object, request, code)
-  remember(object, 'released/' .. holder, text(NOW))
+  remember(object, 'released/' .. holder .. (member and '\n' .. member or ''), text(NOW))
   return code
 end
 
@@ -51,8 +64,8 @@ operation('permit_release', FREES, function()
     return {COUNTED, -1} -- a start is not held, and stays one
   end
   -- A retry must not free a lease that the holder got since.
-  local code = recall(object, request) or free(object, request, holder, token, event, detail)
-    or explain(object, request, holder)
+  local code = recall(object, request) or free(object, request, holder, token, event, detail, ARGV[6])
+    or explain(object, request, holder, ARGV[6])
   if object.waiters > 0 then
     finish()
     return {code, object.moment and until_moment(object.moment) or -1}

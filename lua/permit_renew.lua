@@ -1,6 +1,7 @@
--- Renews a live lease: it ends `ttl` from now. With its token, this also confirms a grant made to a waiter.
+-- Renews a live lease for a member, or without one for all: it ends `ttl` from now, unless another member's end is
+-- later. With its token, this also confirms a grant made to a waiter.
 -- KEY: object
--- ARGV: holder token ttl
+-- ARGV: holder token ttl member?
 -- REPLY: code next_change_ms token expires_in_ms permits
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
 
@@ -9,36 +10,53 @@
 --@import journal: announce
 --@import keys: USES
 --@import leases: moment_after, set_expiry
---@import names: lease_key
+--@import membership: membership
 --@import permit_lifecycle: object_for
 --@import permits: STARTED, conclude
 --@import requests: confirm
 
-local function renew(object, holder, token, asked)
+-- Renews a lease for its only member.
+local function renew_alone(lease, member, ttl, moment)
+  local object, holder = lease.object, lease.holder
+  set_expiry(object, holder, moment)
+  if ttl ~= lease.ttl then
+    call('HSET', lease.key, 'ttl', text(ttl))
+  end
+  if lease.claimed then
+    confirm(object, holder, lease.request)
+    if member and member ~= lease.member then -- functions of earlier releases grant without the client
+      call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
+    end
+  end
+  if lease.uid then
+    keep_spare(object, holder, moment)
+  end
+end
+
+local function renew(object, holder, token, asked, member)
   local held = call('ZSCORE', object.leases, holder)
   if not held then
     return {object.epoch and LOST or ABSENT, -1, '', 0, 0}
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'ttl', 'permits', 'claim', 'request', 'uid',
-    'guestuid')
-  if not t[1] or score_of(held) <= NOW or ((t[4] or token ~= '') and token ~= t[1]) then
-    return {LOST, -1, t[1] or '', 0, 0}
+  local lease = membership.read(object, holder)
+  if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
+    or member and membership.is_crowded(lease, member) then
+    return {LOST, -1, lease and lease.token or '', 0, 0}
   end
-  local ttl = asked < 0 and tonumber(t[2]) or asked
+  local ttl = asked < 0 and lease.ttl or asked
   local moment = moment_after(ttl)
-  set_expiry(object, holder, moment)
-  if text(ttl) ~= t[2] then
-    call('HSET', lease_key(object, holder), 'ttl', text(ttl))
-  end
-  if t[4] then
-    confirm(object, holder, t[5])
+  if lease.member and (lease.claimed or not member or member == lease.member) then
+    renew_alone(lease, member, ttl, moment)
+  elseif member then
+    membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
   else
+    membership.renew_all(lease, moment)
+  end
+  if not lease.claimed then
     call('HINCRBY', object.meta, 'renewals', 1)
   end
-  if t[6] or t[7] then
-    keep_spare(object, holder, moment)
-  end
-  return {RENEWED, -1, t[1], until_moment(moment), tonumber(t[3])}, t[4] and moment >= object.expiry_before
+  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits},
+    lease.claimed and moment >= object.expiry_before
 end
 
 operation('permit_renew', FREES, function()
@@ -46,7 +64,7 @@ operation('permit_renew', FREES, function()
   if object.window then
     return {RENEWED, -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
-  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl)
+  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4])
   if is_plain and object.expiry_before > NOW then -- a confirmation: nothing has become free, and no end is earlier
     conclude(object)
     announce(object)

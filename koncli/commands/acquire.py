@@ -70,7 +70,7 @@ def acquire(
         raise InvalidInput("an object is named twice: name each once, with the whole amount")
     refs = [app.ref(*leased_object(each)) for each in sorted(wanted)]
     with Waiting(", ".join(sorted(wanted))) as progress, asking(app, refs, holder, progress) as asker:
-        leases = app.client().acquire_all(wanted, timeout=app.limit(timeout, wait=wait), **asker, **options)
+        leases = app.client().as_pod().acquire_all(wanted, timeout=app.limit(timeout, wait=wait), **asker, **options)
     granted = [(app.ref(*leased_object(lease.ref)), lease) for lease in leases]
     _show(app, [(ref, grant_shown(ref, lease, "acquired")) for ref, lease in granted])
 

@@ -95,7 +95,7 @@ def _exit_code(value: str, what: str) -> int:
     "--conflict-exit-code",
     type=Checked("exit code", _exit_code),
     metavar="NUMBER",
-    help="Exit code of a refusal instead of 4, to distinguish it from the command's.",
+    help="Exit code of a refusal instead of 4 or 7, to distinguish it from the command's.",
 )
 @grace_option
 @command_argument
@@ -110,6 +110,9 @@ def exec_(app: App, /, **options: Any) -> None:  # noqa: ANN401 - the arguments 
     If a lease is lost, or cannot be renewed in time, the command and all processes it started get SIGTERM. They get
     SIGKILL before the first lease ends. The exit code is 6 then. This also holds if koncli itself is killed or stopped.
     Ctrl-Z stops the renewal: continue the command before the TTL ends, or it is killed.
+
+    At a mutex with --on-conflict, a request that is superseded exits 7. Under Replace, a command that runs gets SIGTERM
+    then, and keeps its leases until it has ended.
 
     The environment of the command has KONDUCTOR_TOKEN (the fencing token), KONDUCTOR_HOLDER, KONDUCTOR_NAMESPACE and
     KONDUCTOR_LEASE_TTL. The name of the object is in KONDUCTOR_LEASE_SEMAPHORE, _LEASE, _MUTEX or _RWMUTEX. A semaphore

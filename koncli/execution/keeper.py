@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Self
 from koncli.execution import processes
 from koncli.execution.guardian import FORWARDED, Channel, guard
 from konductor_core.values.clock import boottime
+from konductor_core.values.durations import HEARTBEAT
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -23,6 +24,8 @@ if TYPE_CHECKING:
 
 LONGEST_SLEEP = 5.0
 """Seconds between two checks of the lease's end, at most; with a TTL of less than a minute, a twelfth of it."""
+RIVAL_SLEEP = 0.25
+"""The same under a mutex whose holder may be asked to stop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +41,8 @@ class Ended:
     failed: int = 0
     interrupted: bool = False
     """True if koncli itself got an interrupt from a terminal."""
+    winner: str = ""
+    """The newer holder for which the command was sent TERM."""
 
     def __str__(self) -> str:
         if self.killed and self.left:
@@ -62,9 +67,10 @@ class Keeper:
         self._end_of_lease = float("inf")
         self._interrupted = False
         self._late = False
-        self._grace = 0.0
+        self._grace = self._unwatched_until = 0.0
         self._lost = False
         self._stopped_too_long = False
+        self._winner = ""
 
     @classmethod
     def of(cls, path: str, argv: Sequence[str], say: Callable[[str], None]) -> Self:
@@ -93,7 +99,7 @@ class Keeper:
         """Run the command under the leases until it ends; `grace` is the time between TERM and KILL in seconds."""
         ttl = leases.ttl_ms / 1000
         longest = min(LONGEST_SLEEP, ttl / 12) if ttl else LONGEST_SLEEP
-        self._grace = grace
+        self._grace, self._unwatched_until = grace, boottime() + HEARTBEAT / 1000
         self._listen()
         self._channel.send(
             {
@@ -106,14 +112,16 @@ class Keeper:
         )
         while self._ended is None:
             self._check(leases)
-            ready, _, _ = select.select([self._channel.fileno(), self._wake], [], [], longest)
+            self._give_way(leases)
+            pause = min(longest, RIVAL_SLEEP) if any(lease.may_be_replaced for lease in leases) else longest
+            ready, _, _ = select.select([self._channel.fileno(), self._wake], [], [], pause)
             if self._channel.fileno() in ready:
                 self._hear(leases)
             self._pass_on_signals()  # also after the end: Ctrl-C may have ended the command before it woke us
         signal.set_wakeup_fd(-1)
         if self._ended.lost:
             self._terminal.restore()
-        return replace(self._ended, interrupted=self._interrupted)
+        return replace(self._ended, interrupted=self._interrupted, winner=self._winner)
 
     def __enter__(self) -> Self:
         return self
@@ -174,6 +182,14 @@ class Keeper:
         elif self._late and left > leases.ttl_ms / 1000 / 2:
             self._say("the lease is renewed again")
         self._late = late
+
+    def _give_way(self, leases: Leases) -> None:
+        """Send TERM once if a newer request asks for that. The leases last until the command has ended."""
+        is_worth_a_look = boottime() > self._unwatched_until or any(lease.may_be_replaced for lease in leases)
+        if is_worth_a_look and leases.superseded.is_set() and not self._winner:
+            self._winner = leases.superseded_by
+            self._say(f"superseded by {self._winner}: sending TERM to the command")
+            self._channel.send({"signal": signal.SIGTERM})
 
     # ---- the guardian
 

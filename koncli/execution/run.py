@@ -14,7 +14,8 @@ from koncli.execution.program import find_program, not_started
 from koncli.execution.release import Completion, FinalCall, Release
 from koncli.output.formats import message, print_error
 from koncli.output.progress import Waiting
-from konductor_core.errors import Denied, InvalidInput, KonductorError, LeaseLost
+from konductor_core.errors import Denied, InvalidInput, KonductorError, LeaseLost, Superseded
+from konductor_core.flows.refusals import superseded
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import to_ms, to_text
 from konductor_core.values.identity import Kind
@@ -51,7 +52,7 @@ def run_holding(
         try:
             # Connect after the guardian's fork: it must not share threads and connections.
             release = _begin(label, keeper, partial(app.client().acquire_all, **ask), Release)
-        except Denied as error:
+        except (Denied, Superseded) as error:
             if conflict_exit_code is None:
                 raise
             print_error(error, as_json=app.out.mode == "json")
@@ -184,9 +185,11 @@ def _exit_as(app: App, ended: Ended, final: FinalCall, path: str) -> NoReturn:
 
 
 def _exit_code(ended: Ended, final: FinalCall, path: str) -> int:
-    """Return the command's exit code. Raises `KonductorError` if it did not start, or lost a lease."""
+    """Return the command's exit code. Raises `KonductorError` if it did not start, was superseded or lost a lease."""
     if ended.failed:
         raise not_started(path, ended.failed)
+    if ended.winner:
+        raise superseded(final.label, final.leases[0].holder, ended.winner)
     if ended.lost or final.lost:
         raise LeaseLost(
             f"lost the lease on {final.what_was_lost} while the command ran: {ended}",

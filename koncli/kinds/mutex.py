@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
+import click
+
 from koncli.verbs.kind_group import kind_group
 from koncli.verbs.permits import add_create, add_force_release, add_lock, add_release, add_renew
 from konductor_core.values.identity import Kind
 
 mutex = kind_group(Kind.MUTEX, "Mutexes have one holder at a time, and a queue.")
 
-add_create(mutex, Kind.MUTEX, example="koncli mutex create schema-migration --ttl 10m")
+ON_CONFLICT = click.Option(
+    ["--on-conflict"],
+    type=click.Choice(["Queue", "Skip", "KeepNewest", "Replace"], case_sensitive=False),
+    default="Queue",
+    metavar="Queue|Skip|KeepNewest|Replace",
+    help="A request that finds it held waits, ends at once, ends older waiters, or also stops the holder.",
+)
+
+add_create(
+    mutex,
+    Kind.MUTEX,
+    example="koncli mutex create schema-migration --ttl 10m\nkoncli mutex create staging --on-conflict KeepNewest",
+    own=[ON_CONFLICT],
+)
 add_lock(
     mutex,
     Kind.MUTEX,

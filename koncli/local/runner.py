@@ -17,6 +17,7 @@ from koncli.local.containers.provided import Provided
 from koncli.local.control.controller import LocalController
 from koncli.local.control.gates import GateLoop
 from koncli.local.control.guests import GuestLists
+from koncli.local.control.holds import HoldLoop
 from koncli.local.control.objects import RunObjects
 from koncli.local.display.standstill import Standstill
 from koncli.local.display.view import UNREAD, Outcome, completed, failed, interrupted, timed_out
@@ -196,7 +197,9 @@ class Runner:
         self._origin = time.monotonic()
         self.view.start(lambda: workload.pods, objects.statuses)
         objects.follow(lambda *change: _call(loop, self.view.object_changed, *change), lambda: _call(loop, gates.wake))
-        background = [asyncio.create_task(each) for each in (self._tick(), gates.run(), guests.run())]
+        conflicts = {getattr(each.spec, "on_conflict", "") for each in objects.statuses.values()}
+        holds = HoldLoop(k, workload, self.say, replacing="Replace" in conflicts or self.options.settings is not None)
+        background = [asyncio.create_task(each) for each in (self._tick(), gates.run(), guests.run(), holds.run())]
         try:
             outcome = await self._until_over(workload, self._standstill)
             left = workload.unfinished() + ([] if self.options.settings else ["the embedded server"])
@@ -207,6 +210,8 @@ class Runner:
             if unfinished := workload.unfinished():
                 self.say(f"stopping {', '.join(unfinished)}")
             await workload.stop("the run is over")
+            with contextlib.suppress(Unavailable):  # the TTL ends them
+                await holds.tend(is_over=True)
             if self._outcome is None:
                 await asyncio.to_thread(objects.refresh)
         except BaseException:

@@ -135,7 +135,7 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
     holders = [
         [
             *(each.holder, *amount(each), str(each.token), rfc3339(each.since_ms), expiry_text(status, each)),
-            *((each.pod or "-", each.node or "-", each.uid or "-") if out.wide else ()),
+            *(_of_members(each, name) for name in ("pod", "node", "uid") if out.wide),
         ]
         for each in status.holders
     ]
@@ -151,6 +151,12 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
         *listed(out, ["POSITION", "WAITER", *amounts, "PRIORITY", "SINCE"], waiters, status.waiting, "waiters"),
         *_namespace_tables(status, out),
     ]
+
+
+def _of_members(lease: Holder, field: str) -> str:
+    """Return the pods, nodes or uids of a lease's first members."""
+    values = list(dict.fromkeys(filter(None, (getattr(each, field) for each in lease.users))))
+    return ",".join([*values[:3], *([f"+{len(values) - 3}"] if values[3:] else ())]) or "-"
 
 
 def _namespace_tables(status: PermitStatus, out: Output) -> list[str]:

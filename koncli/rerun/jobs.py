@@ -129,6 +129,11 @@ class PipelineJob:
         return str(_final_condition(self.body).get("reason", ""))
 
     @property
+    def message(self) -> str:
+        """The details of that, such as the container that has met a rule of its `podFailurePolicy`."""
+        return str(_final_condition(self.body).get("message", ""))
+
+    @property
     def created_ms(self) -> int:
         """When the Job was created; 0 if that is unknown."""
         return time_ms(self.body["metadata"].get("creationTimestamp"))

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from koncli.rerun.arrivals import JobArrivals
-from koncli.rerun.victims import failed_in_wait
+from koncli.rerun.victims import failed_in_wait, was_superseded
 from konductor_core.errors import Denied
 from konductor_core.explain.graph import failures, unmet
 from konductor_core.models import GateStatus
@@ -151,6 +151,8 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
         return "is complete" if job.outcome else "has not ended"
     if job.controller:
         return f"has failed, and belongs to {job.controller}: run that again"
+    if was_superseded(job, lambda ref: namespace.read(ref, "")):
+        return "was superseded, as the onConflict of its mutex asks"
     last = max([job, *attempts(namespace.jobs.values(), job)], key=_rank)
     if last is not job:
         return f"was repeated by job/{last.name}"

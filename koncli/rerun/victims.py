@@ -10,12 +10,14 @@ import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.rerun.jobs import time_ms
-from konductor_core.errors import Failed, WaitTimeout
-from konductor_core.pods.annotations import JOB_INDEX, SCHEDULING_GATE
-from konductor_core.work.attempts import called
+from konductor_core.check.commands import steps_of
+from konductor_core.errors import Failed, Superseded, WaitTimeout
+from konductor_core.pods.annotations import ACQUIRER, JOB_INDEX, SCHEDULING_GATE, SUPERSEDED
+from konductor_core.values.identity import Kind
+from konductor_core.work.attempts import called, exit_of, is_superseded
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from koncli.rerun.jobs import Json, PipelineJob
     from konductor_core.models import Event, Status
@@ -79,6 +81,22 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
     # The Job controller has deleted the last pods. A command may also fail before it reaches its wait.
     was_waiting = wait in job.annotated_waits or is_past_deadline or history.has_failed
     return was_waiting and (job.created_ms or history.epoch_ms) >= history.closed_ms
+
+
+def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> bool:
+    """Tell if `onConflict` has ended a Job: by the controller's report, by its last pods, or by its failure policy."""
+    code = f"{ACQUIRER} exited with code {Superseded.exit_code}"
+    if job.failure:
+        return code in job.failure.reason or f"({SUPERSEDED})" in job.failure.reason
+    pods = _last_failed_pods(job.pods)
+    if any(map(is_superseded, pods)) or re.match(f"Container {ACQUIRER} .* code {Superseded.exit_code} ", job.message):
+        return True
+    ended = {each.container for each in map(exit_of, pods) if each.code == Superseded.exit_code}
+    containers = job.spec["template"]["spec"]["containers"] if ended else ()
+    commands = ([*each.get("command", ()), *each.get("args", ())] for each in containers if each["name"] in ended)
+    steps = (step for words in commands for step in steps_of(words, job.namespace) if step.verb == "acquire")
+    mutexes = (read(ref.parent) for step in steps for ref in step.objects if ref.kind == Kind.MUTEX)
+    return any(status and getattr(status.spec, "on_conflict", "Queue") != "Queue" for status in mutexes)
 
 
 def _last_failed_pods(pods: Sequence[Json]) -> list[Json]:

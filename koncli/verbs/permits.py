@@ -32,15 +32,15 @@ from konductor_core.errors import InvalidInput, NotFound, quoted
 from konductor_core.values.pod_names import deployment_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from koncli.app import App
     from koncli.arguments.usage import Group
     from konductor_core.values.identity import Kind, ObjectRef
 
 
-def add_create(group: Group, kind: Kind, *, example: str) -> None:
-    """Add `create` for a kind with a fixed number of permits."""
+def add_create(group: Group, kind: Kind, *, example: str, own: Sequence[click.Option] = ()) -> None:
+    """Add `create` for a kind with a fixed number of permits; `own` are the options that only this kind has."""
 
     @group.command("create", example=example)
     @name_argument(kind, new=True)
@@ -53,6 +53,8 @@ def add_create(group: Group, kind: Kind, *, example: str) -> None:
         """Create the object, or update it to exactly these values."""
         handle = getattr(app.client(), kind.key)(name)
         app.report_defined(app.ref(kind, name), handle.define(labels=dict(labels), **options))
+
+    create.params[1:1] = own
 
 
 def acquire(
@@ -67,7 +69,7 @@ def acquire(
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
     """Acquire permits and print the grant as `word`. Without `timeout` and `wait`, try once."""
-    handle, limit = app.permits(ref), app.limit(timeout, wait=wait)
+    handle, limit = app.permits(ref, as_pod=True), app.limit(timeout, wait=wait)
     with Waiting(ref.id) as progress, asking(app, [ref], holder, progress) as asker:
         lease = handle.take(permits, timeout=limit, **asker, **options)
     app.report(ref, *grant_shown(ref, lease, word))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.check import latches, locks, sharing
+from konductor_core.check import holds, latches, locks, sharing
 from konductor_core.check.findings import Search
 from konductor_core.check.pipeline import Part, Pipeline
 from konductor_core.values.durations import MINUTE
@@ -23,12 +23,14 @@ _CAUSES: Final = (
     sharing.uninvited,
     sharing.spanning,
     latches.undefined,
+    holds.endless_holds,
     locks.too_few_permits,
     latches.too_few_arrivals,
     latches.unopened,
     latches.cycles,
     locks.held_forever,
     locks.held_while_waiting,
+    holds.held_across_waits,
     locks.held_in_other_orders,
     locks.cut_short,
 )
@@ -81,6 +83,8 @@ def _surely_finishes(search: Search) -> bool:
     """Return whether every workload finishes in any order of events, unless a long timeout passes."""
     pipeline = search.pipeline
     if pipeline.unseen or any(each.hosts and not each.placed for each in pipeline.workloads):
+        return False
+    if any(getattr(spec, "on_conflict", "Queue") != "Queue" for spec in pipeline.objects.values()):
         return False
     timeouts = [step.timeout_ms for each in pipeline.workloads for step in each.steps if step.blocks]
     timeouts += [each.deadline_ms for each in pipeline.workloads]

@@ -6,6 +6,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
+from konductor_core.check.holds import members_of_holds, orders_in_holds
 from konductor_core.check.reach import cap, capacity, largest, share
 from konductor_core.explain.sentences import named
 from konductor_core.values.durations import to_text
@@ -136,11 +137,12 @@ def held_while_waiting(search: Search) -> Iterator[Finding]:
         left = share(search.pipeline, ref) - permits
         return any(asked > left and who != {at} for asked, who in askers[ref].items())
 
+    partners = {at: members.keys() for members in members_of_holds(search.pipeline).values() for at in members}
     for at, workload in enumerate(search.pipeline.workloads):
         for number, step, held in _holding(workload):
             if step.verb != "wait" or not any(is_in_the_way(at, *each) for each in held.items()):
                 continue  # each search below takes as long as the whole check
-            if free.done[at] > number >= search.reach(taken=(at, held)).done[at]:
+            if free.done[at] > number >= search.reach(taken=(at, held), partners=partners.get(at, ())).done[at]:
                 names = " and ".join(map(workload.name_of, held))
                 awaited = workload.name_of(step.ref)
                 text = f"{workload.ref.id} holds {names} while it waits for {awaited}, for which others need it"
@@ -151,11 +153,12 @@ def held_in_other_orders(search: Search) -> Iterator[Finding]:
     """Find locks that workloads acquire one after the other, in different orders."""
     orders: dict[ObjectRef, list[ObjectRef]] = defaultdict(list)
     places: dict[ObjectRef, tuple[Workload, Step]] = {}
-    for workload in search.pipeline.workloads:
-        for _, step, held in _holding(workload):
-            for ref in held if step.verb == "acquire" else ():
-                orders[ref] += [each for each in step.objects if each not in held]
-                places.setdefault(ref, (workload, step))
+    workloads = search.pipeline.workloads
+    in_pods = ((at, step, held) for at, each in enumerate(workloads) for _, step, held in _holding(each))
+    for at, step, held in (*in_pods, *orders_in_holds(search)):
+        for ref in held if step.verb == "acquire" else ():
+            orders[ref] += [each for each in step.objects if each not in held]
+            places.setdefault(ref, (workloads[at], step))
     reported, orders = set(search.explained), without_dead_ends(orders)
     for ref, (workload, step) in places.items():
         found = cycle_from(ref, orders)

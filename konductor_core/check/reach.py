@@ -34,12 +34,14 @@ class Assumed:
     """The assumptions of one computation.
 
     `opened` objects never make a pod wait. At most `passing[workload, step]` pods of a workload get past that step.
-    Only the workload `taken[0]` has permits of `taken[1]`. With `certain`, only steps count that are sure to happen.
+    Only the workload `taken[0]` and its `partners` have permits of `taken[1]`. With `certain`, only steps count that
+    are sure to happen.
     """
 
     opened: Collection[ObjectRef] = ()
     passing: Mapping[int, tuple[int, int]] = field(default_factory=dict)
     taken: tuple[int, Mapping[ObjectRef, int]] | None = None
+    partners: Collection[int] = ()
     certain: bool = False
 
 
@@ -166,7 +168,7 @@ class Reach:
 
     def _free(self, at: int, ref: ObjectRef) -> int:
         own, taken, workloads = share(self.pipeline, ref), self.assumed.taken, self.pipeline.workloads
-        if taken is None or taken[0] == at:
+        if taken is None or taken[0] == at or at in self.assumed.partners:
             return own
         is_neighbour = workloads[taken[0]].ref.namespace == workloads[at].ref.namespace
         return min(own, (own if is_neighbour else capacity(self.pipeline, ref)) - taken[1].get(ref, 0))

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Literal
 
 from konductor_core.pods.annotation_values import PLACEHOLDER
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS
+from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -42,6 +43,8 @@ class Step:
     """The run of the pod, the key of keyed objects that open."""
     shared: bool = False
     """True for an acquire under a holder's name that several pods share, so that they hold one lease."""
+    until: ObjectRef | None = None
+    """The barrier until which the pods of a run hold what they acquire, with the run in place of a key."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -89,7 +92,8 @@ def annotated(wanted: Coordination, namespace: str) -> Steps:
                 {each.ref(namespace): each.permits for each in wanted.acquires},
                 ACQUIRES[wanted.acquires[0].kind],
                 timeout_ms=wanted.acquire_timeout_ms,
-                shared=wanted.holder is not None and not PLACEHOLDER.search(wanted.holder),
+                shared=bool(wanted.hold_until) or (wanted.holder is not None and not PLACEHOLDER.search(wanted.holder)),
+                until=end.ref if (end := HoldEnd.of(wanted.hold_until, namespace)) else None,
             )
         )
     steps.after += starting.values()

@@ -34,6 +34,7 @@ from konductor_core.controller.observability.stalls import Stalls
 from konductor_core.controller.pods.arrivals.blocked import Blocked
 from konductor_core.controller.pods.arrivals.counting import Arrivals
 from konductor_core.controller.pods.arrivals.ledger import Ledger
+from konductor_core.controller.pods.holds import Holds
 from konductor_core.controller.pods.long_waits import LongWaits
 from konductor_core.controller.pods.lost_leases import LostLeases
 from konductor_core.controller.pods.obstacles.reports import Obstacles
@@ -42,6 +43,7 @@ from konductor_core.controller.pods.pod_watch import PodWatch
 from konductor_core.controller.pods.pulse import Pulse
 from konductor_core.controller.pods.reclaim import Reclaim
 from konductor_core.controller.pods.scheduling_gates import SchedulingGates
+from konductor_core.controller.pods.superseded_pods import SupersededPods
 from konductor_core.controller.tenants.disabled_users import DisabledUsers
 from konductor_core.controller.tenants.guests import Guests
 from konductor_core.controller.tenants.network import RedisPolicy
@@ -139,6 +141,8 @@ class Controller:
         self.reclaim = Reclaim(view, api, store, self.faults)
         self.ledger = Ledger(view, api, store.system, lambda: bool(self.redis_check.outage))
         self.arrivals = Arrivals(self.ledger, api, store, notices, Blocked(view, store, notices, self.metrics))
+        self.holds = Holds(view, api, store, self.ledger, self.faults)
+        self.superseded_pods = SupersededPods(view, api, notices)
         self.pod_failures = PodFailures(view, notices)
         self.scheduling_gates = SchedulingGates(view, api, store, notices, self.metrics.gated, nodes=self._nodes)
         self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
@@ -230,7 +234,14 @@ class Controller:
                 for part in (
                     *(self.queue, self.restore, self.connection_secrets, self.redis_tls, self.quotas, self.gates),
                     *(self.sweep, self.reclaim, self.arrivals, self.scheduling_gates, self.lost_leases),
-                    *(self.long_waits, self.pod_failures, self.obstacles, self._nodes),
+                    *(
+                        self.long_waits,
+                        self.pod_failures,
+                        self.obstacles,
+                        self._nodes,
+                        self.holds,
+                        self.superseded_pods,
+                    ),
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))
                 if self.redis_check.eviction:
@@ -303,6 +314,8 @@ class Controller:
         """Pass a snapshot to all parts that use them. Those of keys concern only leases, waits and arrivals."""
         self.stalls.note(key, status)
         self.arrivals.note(key, status)
+        self.holds.note(key, status)
+        self.superseded_pods.note(key, status)
         if key.key:
             self.reclaim.note(key, status)
             self.lost_leases.note(key, status)

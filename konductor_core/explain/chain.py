@@ -219,7 +219,14 @@ class Chain:
             since_ms=lease.since_ms,
             expires_ms=lease.expires_ms,
         )
-        self.obstacles([held.actor], depth + 1)
+        self.obstacles([held.actor, *held.pods], depth + 1)
+        if barrier := self._graph.barrier_of(held):
+            standing = sentences.standing(self._graph, barrier.ref)
+            self._add(depth + 1, "object", f"{barrier.ref.id}: {standing}", object=barrier.ref.id)
+            self._reasons(barrier.ref, depth + 2)
+        members = [pod for pod, holder in self._graph.member_of.items() if holder == held.holder]
+        for pod in [pod for pod in members if self._graph.waits_of(pod)][:HOLDERS_SHOWN]:
+            self._follow(pod, depth + 1)
 
     def _follow(self, name: str, depth: int) -> None:
         """Follow the waits of a name. If it was followed before, only mention them."""

@@ -6,7 +6,8 @@ that are none, because a semaphore's waiter needs only some of its holders.
 
 A deadlock of leases and places in queues is certain. It is likely if it assumes that a pod is one program, that a
 waiter is the arrival a barrier misses, that a waiter is the wait group's member of the same name, or that nothing but
-the waiting pods could free a ResourceQuota.
+the waiting pods could free a ResourceQuota. The pods of a shared lease count as one program then, and a hold as a
+waiter at its barrier.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal
 
-from konductor_core.explain.graph import Absent, terms, unmet
+from konductor_core.explain.graph import Absent, Wait, aliases, terms, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
@@ -25,7 +26,7 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from konductor_core.explain.graph import Held, Wait, WaitGraph
+    from konductor_core.explain.graph import Held, WaitGraph
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
@@ -121,7 +122,12 @@ class Reduction:
         self.graph = graph
         self.certain = certain
         self._waits: dict[str, list[Wait]] = defaultdict(list)
-        for wait in graph.waits():
+        self._holds = {
+            Wait(barrier.ref, held.holder, "", 0, f"hold {held.holder}")
+            for held in graph.leases()
+            if not certain and (barrier := graph.barrier_of(held))
+        }
+        for wait in (*graph.waits(), *sorted(self._holds, key=lambda each: each.holder)):
             self._waits[self.actor(wait)].append(wait)
         self._ending: set[tuple[ObjectRef, str]] = set()
         self._missing: dict[tuple[ObjectRef, ObjectRef], list[Wait]] = {}
@@ -131,7 +137,7 @@ class Reduction:
 
     def actor(self, each: Wait | Held) -> str:
         """Return the actor that waits or holds."""
-        return each.root if self.certain else each.actor
+        return each.root if self.certain else self.graph.member_of.get(each.actor, each.actor)
 
     @property
     def deadlocked(self) -> list[str]:
@@ -145,7 +151,7 @@ class Reduction:
         before = len(self._deadlocked)
         for ref in self.graph.queues:
             self._serve(ref)
-        for listeners in self.graph.listeners.values():
+        for listeners in (*self.graph.listeners.values(), self._holds):
             for wait in listeners:
                 if not self._ends(wait) and not any(self._latch_blockers(wait, wait.ref, set())):
                     self._end(wait)
@@ -246,7 +252,11 @@ class Reduction:
     def _expected(self, wait: Wait, ref: ObjectRef, status: Status) -> Iterator[Step]:
         """Yield the actors that a barrier or a wait group probably waits for."""
         how: How
-        if isinstance(status, BarrierStatus) and status.phase == "Waiting":
+        if isinstance(status, BarrierStatus) and wait in self._holds:  # others queue behind it as a matter of course
+            missing = {text for each in status.missing for text in (each.id, each.name)}
+            found = [each for each in self.graph.waits() if not missing.isdisjoint(aliases(each.holder, each.actor))]
+            how = "missing"
+        elif isinstance(status, BarrierStatus) and status.phase == "Waiting":
             found, how = self._missing_arrivals(status, ref, wait.ref), "missing"
         elif isinstance(status, WaitGroupStatus):
             found, how = self._members(status), "member"
@@ -274,7 +284,9 @@ class Reduction:
             absent = Absent(status)
             waiters = {self.actor(wait) for ref in key for wait in self.graph.listeners.get(ref, ())}
             behind = self._queued_behind(waiters)
-            self._missing[key] = [wait for wait in behind if absent.has(wait.holder, self.actor(wait))]
+            self._missing[key] = [
+                wait for wait in behind if absent.has(wait.holder, wait.root if self.certain else wait.actor)
+            ]
         return self._missing[key]
 
     def _queued_behind(self, actors: set[str]) -> Iterator[Wait]:

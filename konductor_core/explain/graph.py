@@ -16,6 +16,7 @@ from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.guests import guest_of, holder_in, split_guest
+from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.pod_names import workload_of, workloads_of
 
@@ -68,6 +69,16 @@ class Held:
     def actor(self) -> str:
         """The pod that holds the lease, if known, else the holder. A pod counts as one program."""
         return _from(self.lease.namespace, self.lease.pod) or self.root
+
+    @property
+    def pods(self) -> list[str]:
+        """The pods that are members of a shared lease."""
+        return [*dict.fromkeys(_from(self.lease.namespace, each.pod) for each in self.lease.members if each.pod)]
+
+    @property
+    def end(self) -> HoldEnd | None:
+        """The Job or barrier until which it is held, if any."""
+        return HoldEnd.of(self.holder, self.ref.namespace) if self.lease.hold else None
 
     @property
     def renewed(self) -> bool:
@@ -158,6 +169,23 @@ class WaitGraph:
         for each in self.leases():
             for name in {each.holder, each.root}:
                 self._held_by[name].append(each)
+        self.member_of = self._members()
+        """The holder of each pod that shares a lease, or that waits while its Job has one."""
+
+    def _members(self) -> dict[str, str]:
+        ends = ((each, each.end) for each in self.leases())
+        jobs = {_from(each.lease.namespace, end.ref.name): each.holder for each, end in ends if end and end.uid}
+        pods = {wait.actor for wait in self.waits() if wait.pod} if jobs else set()
+        waiting = {pod: jobs[name] for pod in sorted(pods) for name in workloads_of(pod)[:2] if name in jobs}
+        return waiting | {pod: each.holder for each in self.leases() for pod in each.pods}
+
+    def barrier_of(self, held: Held) -> BarrierStatus | None:
+        """Return the barrier of this namespace that a hold waits for."""
+        end = held.end
+        status = (self.statuses.get(end.ref) or self.statuses.get(end.ref.parent)) if end else None
+        if isinstance(status, BarrierStatus) and status.phase == "Waiting" and status.spec.keyed == bool(status.key):
+            return status
+        return None
 
     def _add(self, ref: ObjectRef, status: Status) -> None:
         if isinstance(status, PermitStatus):
@@ -247,6 +275,7 @@ class WaitGraph:
                 workloads_of(each.actor)[:2] if workload_of(each.actor) != each.actor else []
             )  # also without an index
             own = {each.holder, each.root, each.actor, _without_suffix(each.holder), *jobs}
+            own |= {name for pod in _sharing(each) for name in (pod, *workloads_of(pod)[:2])}
             for name in own - {""}:
                 found[name].add(each.holder)
         return found
@@ -308,6 +337,13 @@ class Absent:
         if any(split_guest(name)[0] for name in names) and known.isdisjoint(self._missing):
             return False
         return known.isdisjoint(self._arrived) and not (self._missing and known.isdisjoint(self._missing))
+
+
+def _sharing(each: Wait | Held) -> list[str]:
+    """Return the pods that share a lease, or that wait together with a request."""
+    if isinstance(each, Held):
+        return each.pods
+    return [_from(each.namespace, member.pod) for member in each.place.followers if member.pod] if each.place else []
 
 
 def _without_suffix(holder: str) -> str:

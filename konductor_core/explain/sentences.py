@@ -94,7 +94,9 @@ def waiting(graph: WaitGraph, wait: Wait, *, with_reason: bool = True) -> str:
     """Describe a wait: its holder, object, duration and reason."""
     age = about(max(0, graph.now_ms - wait.since_ms))
     why = f": {reason(graph, wait)}" if with_reason else ""
-    return f"{wait.holder} has waited for {wait.ref.id} for {age}{why}"
+    others = len(wait.place.followers) if wait.place else 0
+    who = f"{wait.holder} ({others + 1} members)" if others else wait.holder
+    return f"{who} has waited for {wait.ref.id} for {age}{why}"
 
 
 def reason(graph: WaitGraph, wait: Wait) -> str:
@@ -170,6 +172,8 @@ def holding(graph: WaitGraph, held: Held) -> str:
     share = amount(held.ref.kind, lease.permits, lease.mode)
     what = f"{share} of {held.ref.id}" if held.ref.kind == Kind.SEMAPHORE else f"{held.ref.id} {share}".rstrip()
     where = f" (pod {lease.pod}{of_guest(lease)})" if lease.pod and not held.holder.startswith(held.actor) else ""
+    if held.pods:
+        where = f" ({'pods' if held.pods[1:] else 'pod'} {named(held.pods)})"
     age = about(max(0, graph.now_ms - lease.since_ms))
     if lease.pending and lease.uid and not lease.node:
         return f"{held.holder}{where} was granted {what} {age} ago, and its pod has not started yet"
@@ -182,6 +186,10 @@ def holding(graph: WaitGraph, held: Held) -> str:
 
 def _until(graph: WaitGraph, held: Held) -> str:
     lease = held.lease
+    if lease.superseded_by:
+        return f"{lease.superseded_by} has asked it to stop, and goes on when it has"
+    if held.end:
+        return f"it is kept until {held.end}" + ("" if lease.members else ", although none of its pods runs now")
     if lease.expires_ms is None:
         gone = f", or pod {lease.pod}{of_guest(lease)} is gone" if lease.uid and lease.pod else ""
         return f"the lease has no end: it lasts until it is released{gone}"

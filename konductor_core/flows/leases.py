@@ -68,7 +68,7 @@ def prolong(hold: Hold, ttl_ms: int | None = None) -> Flow[None]:
 def _renewal(hold: Hold, now: float, seconds: float, sent: object = None) -> Flow[Hold]:
     if not sent and now < hold.deadline:
         hold.pending_until = reliable_until(now, hold.ttl_ms)
-    renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms, seconds, sent)
+    renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms, seconds, sent, member=hold.member)
     hold.is_claim, hold.pending_until, hold.failure = False, -math.inf, ""
     return renewed
 

@@ -92,7 +92,8 @@ def arguments(spec: Spec) -> tuple[str | int, ...]:
     match spec:
         case models.SemaphoreSpec() | models.LockSpec():
             window_ms, cap = (getattr(spec, name, None) or 0 for name in ("window_ms", "max_per_namespace"))
-            return (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms, cap)
+            conflict = getattr(spec, "on_conflict", "Queue").removeprefix("Queue")
+            return (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms, cap, conflict)
         case models.BarrierSpec():
             return (spec.expected, spec.quorum or 0, spec.timeout_ms or 0, int(spec.cyclic), key_ttl_ms, on_failure)
         case models.GateSpec():

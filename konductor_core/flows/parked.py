@@ -14,6 +14,7 @@ from konductor_core.flows.steps import Call, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values.members import JobStamp
 from konductor_core.values.process import Owner
 
 if TYPE_CHECKING:
@@ -51,6 +52,8 @@ def request_for(
     uid: str,
     ttl_ms: int | None,
     priority: int,
+    job: JobStamp = JobStamp(),  # noqa: B008 - immutable
+    is_hold: bool = False,
 ) -> AcquireRequest:
     """Return the request of a pod, the same as its acquire container will make."""
     return AcquireRequest(
@@ -62,6 +65,8 @@ def request_for(
         priority=priority,
         owner=Owner(pod=pod, uid=uid),
         request=PREFIX + uid,
+        job=job,
+        is_hold=is_hold,
     )
 
 
@@ -79,7 +84,7 @@ def ask(request: AcquireRequest) -> Flow[str]:
     answer = yield request.call("wait")
     code = str(answer.reply[0])
     if code != Code.GRANTED and code not in PATIENT:
-        raise refusal(request, Reply(*answer.reply[:11]))
+        raise refusal(request, Reply(*answer.reply[:12]))
     return code
 
 

@@ -11,28 +11,22 @@ import math
 import os
 from contextlib import suppress
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from konductor_core.errors import (
-    AlreadyDone,
-    AlreadyWaiting,
-    Denied,
-    Impossible,
     InvalidInput,
     KonductorError,
     LeaseLost,
-    NotFound,
     NotHolder,
     Unavailable,
-    WaitTimeout,
-    WouldBlock,
 )
 from konductor_core.flows.objects import absent
+from konductor_core.flows.refusals import refusal
+from konductor_core.flows.requests import AcquireRequest, Reply
 from konductor_core.flows.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
     NO_FAILOVER,
-    REPORTED,
     Answer,
     Block,
     Call,
@@ -43,15 +37,13 @@ from konductor_core.flows.steps import (
     Send,
     Undo,
 )
-from konductor_core.flows.waiting import CLEANUP_TIMEOUT, MIN_CALL_TIMEOUT, WaitDeadline
-from konductor_core.storage import keys
+from konductor_core.flows.waiting import MIN_CALL_TIMEOUT, WaitDeadline
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
-from konductor_core.values.guests import guest_of, not_shared
 from konductor_core.values.identity import Kind
 from konductor_core.values.interruptions import reraise_interruption
-from konductor_core.values.process import Owner, new_request_id
+from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
     from konductor_core.storage.keys import ObjectKeys
@@ -70,8 +62,6 @@ __all__ = [
     "renew",
 ]
 
-ACQUIRE: Final = FUNCTIONS["permit_acquire"]
-CANCEL: Final = FUNCTIONS["permit_cancel"]
 RENEW: Final = FUNCTIONS["permit_renew"]
 RELEASE: Final = FUNCTIONS["permit_release"]
 
@@ -95,12 +85,6 @@ LONGEST_NUMBER: Final = 20
 STARTED: Final = -2
 """In place of the time to a lease's end: the request counts as a start in the window of a semaphore."""
 
-OWN_TTL: Final = -1
-"""As a TTL argument: the object's own, which must not be endless."""
-
-OWN_TTL_OR_ENDLESS: Final = -2
-"""As a TTL argument: the object's own, which may be endless, because the lease ends with the holder's pod."""
-
 
 def reliable_until(since: float, left_ms: int) -> float:
     """Return the moment until which a holder may rely on a lease that ends `left_ms` after `since`.
@@ -120,11 +104,14 @@ class Hold:
     process that acquired the lease. `reason` says why it was lost. `confirmation` is a renewal that was sent, and has
     not been answered yet. Until a renewal succeeds, such a hold `is_claim`. `pending_until` is the deadline that an
     unanswered renewal may have given the lease, and `failure` the error of the last one.
+
+    It is renewed and released for one `member`, or with None for all. One that `may_be_replaced` is of a mutex with
+    `onConflict: Replace`.
     """
 
     __slots__ = (
         *("confirmation", "deadline", "holder", "is_start", "keys", "permits", "process", "reason", "token"),
-        *("failure", "is_claim", "pending_until", "ttl_ms"),
+        *("failure", "is_claim", "may_be_replaced", "member", "pending_until", "ttl_ms"),
     )
 
     def __init__(self, keys: ObjectKeys, holder: str, permits: int, token: int, left_ms: int, *, since: float) -> None:
@@ -142,6 +129,8 @@ class Hold:
         self.reason = self.failure = ""
         self.is_claim, self.pending_until = False, -math.inf
         self.confirmation: Any = None
+        self.member: str | None = None
+        self.may_be_replaced = False
 
     def take_confirmation(self) -> Any:  # noqa: ANN401 - the driver's
         """Return the renewal that was sent and not answered, or None if another thread has taken it."""
@@ -160,129 +149,12 @@ class Hold:
             )
 
 
-class AcquireRequest:
-    """One request for permits of one or more objects of a namespace, all or nothing.
-
-    `claims` says that the caller may begin with a claim, because a thread or task next to it will confirm it.
-    """
-
-    __slots__ = (
-        "_others",
-        "_tail",
-        "began",
-        "claims",
-        "head",
-        "holder",
-        "is_waiting",
-        "key",
-        "objects",
-        "permits",
-        "request",
-    )
-
-    def __init__(
-        self,
-        objects: tuple[ObjectKeys, ...],
-        permits: tuple[int, ...],
-        holder: str,
-        *,
-        ttl_ms: int | None = None,
-        endless: bool = False,
-        priority: int = 0,
-        owner: Owner,
-        request: str = "",
-        began: float = 0.0,
-    ) -> None:
-        self.objects = objects
-        self.permits = permits
-        self.holder = holder
-        self.claims = self.is_waiting = False
-        self.request = request or new_request_id()
-        self.began = began
-        self.key = objects[0].meta
-        self.head = (self.request, holder)
-        own = OWN_TTL_OR_ENDLESS if endless else OWN_TTL
-        ttl = own if ttl_ms is None else ttl_ms
-        self._others: tuple[str, ...] = ()
-        self._tail: tuple[str | int, ...] = (priority, ttl, owner.place, owner.uid, owner.node, permits[0])
-        if len(objects) > 1:
-            self._others = tuple([each.id for each in objects[1:]])
-            self._tail += tuple([part for pair in zip(self._others, permits[1:], strict=True) for part in pair])
-
-    @property
-    def lists(self) -> tuple[str, ...]:
-        """The lists on which the waiter blocks: its own, and those that any waiter of an object may pop."""
-        return (keys.wake(self.objects[0].namespace, self.request), *[each.guard for each in self.objects])
-
-    @property
-    def what(self) -> str:
-        """The objects' names for messages: `semaphore/x`, or several with commas."""
-        return ", ".join(each.id for each in self.objects)
-
-    def named(self, name: str) -> ObjectKeys:
-        """Return the keys of the object that a reply names."""
-        return next(each for each in self.objects if each.id == name)
-
-    def call(self, mode: str, seconds: float = math.inf) -> Call:
-        """Return the call that queues, sends a heartbeat, or confirms a grant. `mode` is try, wait or must-exist."""
-        return Call(ACQUIRE, self.key, (*self.head, mode, *self._tail), REPORTED, seconds)
-
-    def cancel(self, reason: str) -> Call:
-        """Return the call that leaves every queue and releases what was granted."""
-        return Call(CANCEL, self.key, (*self.head, reason, *self._others), seconds=CLEANUP_TIMEOUT)
-
-    def undo(self, error: BaseException) -> Call | None:
-        """Return the call that cancels the request after an exception, unless Redis has refused the request."""
-        if isinstance(error, (Denied, NotFound, InvalidInput)) and not self.is_waiting:
-            return None
-        return self.cancel("timeout" if isinstance(error, WaitTimeout) else "cancelled")
-
-
-class Reply(NamedTuple):
-    """The reply to an acquire, without the leases of a grant."""
-
-    code: str
-    next_change_ms: int
-    object: str
-    position: int
-    waiting: int
-    in_use: int
-    permits: int
-    now_ms: str = ""
-    """The server's time of a reply to a waiter."""
-    retry_after_ms: int = -1
-    """Of a refused try: the time until enough starts have left the windows of its objects; -1 without a window."""
-    share: int = 0
-    cap: int = 0
-    """The permits that the holder's namespace uses, and the object's `maxPerNamespace`; 0 if it has none."""
-    sent: float = 0.0
-    """The moment of the boot clock just before the request was sent."""
-
-    def describe(self) -> str:
-        """Return the progress of a queued request."""
-        if self.permits == 0:
-            return f"{self.object} is paused (0 permits), position {self.position} in the queue"
-        return f"position {self.position} in the queue, {self.usage}"
-
-    @property
-    def usage(self) -> str:
-        """The usage of the object, in the words of its kind."""
-        kind = self.object.partition("/")[0]
-        if kind == Kind.ONCE.key:
-            return "it is running" if self.in_use else "it is not running"
-        if kind == Kind.SEMAPHORE.key:
-            share = f", {self.share}/{self.cap} by this namespace" if self.cap else ""
-            return f"{self.in_use}/{self.permits} permits in use{share}"
-        if kind == Kind.RWMUTEX.key and self.in_use:
-            return "1 writing" if self.in_use == self.permits else f"{self.in_use} reading"
-        return "it is held" if self.in_use else "it is free"
-
-
 def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool = False) -> Flow[list[Hold]]:
     """Acquire the permits, and return a hold of each object. Waits without end for a timeout of None, tries once for 0.
 
     Raises `WouldBlock` (a try, or a lease that cannot grow), `WaitTimeout`, `Impossible`, `NotFound` (a try or
-    `must_exist`), `AlreadyWaiting`, `Denied`, `Unavailable`. After an error nothing is held or queued.
+    `must_exist`), `AlreadyWaiting`, `Denied`, `Superseded`, `Unavailable`, and `LeaseLost` for a hold. After an error
+    nothing is held or queued.
     """
     mode = "try" if timeout_ms == 0 else "must-exist" if must_exist else "wait"
     yield Undo(request.undo)
@@ -321,7 +193,7 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[Hold] | Re
                     f"{hold.keys.id} has a ttl of {hold.ttl_ms}ms, which passes before a waiter knows of its grant",
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
-    return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 11])._replace(sent=answer.sent)
+    return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 12])._replace(sent=answer.sent)
 
 
 def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
@@ -331,10 +203,13 @@ def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
             hint="check the replicas, or lower KONDUCTOR_MIN_REPLICAS",
         )
     grants, sent, holder = iter(answer.reply[7:]), answer.sent, request.holder
-    return [
+    holds = [
         Hold(each, holder, permits, int(token), left_ms, since=sent)
         for each, permits, token, left_ms in zip(request.objects, request.permits, grants, grants, strict=True)
     ]
+    for hold in holds:
+        hold.member, hold.may_be_replaced = request.member, answer.reply[1] > 0 and hold.keys.kind is Kind.MUTEX
+    return holds
 
 
 def _wait(request: AcquireRequest, mode: str, result: Reply | Unavailable, deadline: WaitDeadline) -> Flow[list[Hold]]:
@@ -368,6 +243,7 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     if (
         word != "granted"
         or len(numbers) != 3
+        or request.is_hold
         or not all(each.isdecimal() and len(each) <= LONGEST_NUMBER for each in (*numbers, asked.now_ms))
     ):
         return None  # also for the message of an earlier release, which has only the token
@@ -376,13 +252,14 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     if left < CLAIM / 2:
         return None  # this process was stopped for long
     hold = Hold(request.objects[0], request.holder, request.permits[0], token, ttl_ms, since=now)
-    renewal = yield Send(_renewal(hold.keys, hold.holder, token, ttl_ms))
+    hold.member = request.member
+    renewal = yield Send(_renewal(hold.keys, hold.holder, token, ttl_ms, member=hold.member))
     if request.claims and renewal and ttl_ms:
         hold.is_claim, hold.pending_until = True, hold.deadline
         hold.deadline, hold.confirmation = min(hold.deadline, now + left), [renewal]
         return hold
     with suppress(KonductorError):
-        hold = yield from renew(hold.keys, hold.holder, token, ttl_ms, MIN_CALL_TIMEOUT, renewal)
+        hold = yield from renew(hold.keys, hold.holder, token, ttl_ms, MIN_CALL_TIMEOUT, renewal, member=hold.member)
         now = yield Clock()
         if now < hold.deadline:
             return hold
@@ -446,68 +323,17 @@ def _moment(now: float, ms: int) -> float:
     return math.inf if ms < 0 else now + ms / 1000
 
 
-def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
-    """Return the error for a reply that is neither a grant nor a place in the queue."""
-    name = reply.object
-    if reply.code == Code.ABSENT:
-        return absent(request.named(name))
-    if reply.code == Code.DONE:
-        return AlreadyDone(f"{name} is done already", hint=f"koncli {name.replace('/', ' status ', 1)} says by whom")
-    if reply.code == Code.IMPOSSIBLE:
-        return _impossible(request, reply)
-    if reply.code == Code.DUPLICATE:
-        return AlreadyWaiting(
-            f"holder {request.holder} is already waiting for {name} in another process",
-            hint="give this one a holder of its own, or wait for the other",
-        )
-    if reply.code == Code.FIXED:
-        return _fixed(request, name)
-    if reply.code == Code.ENDLESS:
-        return InvalidInput(
-            f"{name} has leases with ttl 0, and no pod is known whose end releases them",
-            hint="give a ttl, or insist with --force (force=True)",
-        )
-    return _denial(request, reply)
-
-
-def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
-    """Return the error for a valid request that gets no permits now."""
-    name, held = reply.object, f"{reply.usage}, {reply.waiting} waiting"
-    if reply.code == Code.UNINVITED:
-        host = request.objects[0].namespace
-        return not_shared(host, guest_of(request.holder, host))
-    if reply.code == Code.CANCELLED:
-        return Denied(f"the request for {name} was cancelled")
-    if reply.permits == 0:
-        held = f"paused (0 permits), {reply.waiting} waiting"
-    error = WouldBlock(f"{name} would block: {held}", hint="wait with a timeout above 0")
-    if reply.retry_after_ms >= 0:
-        error.retry_after = reply.retry_after_ms / 1000
-        error.hint = f"try again in {durations.about(reply.retry_after_ms)}, or {error.hint}"
-    return error
-
-
-def _fixed(request: AcquireRequest, name: str) -> Denied:
-    """Return the error for a holder that already has a lease of another size, which its kind cannot change."""
-    if len(request.objects) == 1 and request.objects[0].kind is Kind.RWMUTEX:
-        before, after = ("reads", "write") if request.permits[0] > 1 else ("writes", "read")
-        return Denied(
-            f"holder {request.holder} {before} {name} and asks to {after}: the mode of a lock cannot change",
-            hint="unlock it first, and check again afterwards: another holder may write in between",
-        )
-    return Denied(f"holder {request.holder} already holds {name} in another way", hint="release it first")
-
-
-def _impossible(request: AcquireRequest, reply: Reply) -> Impossible:
-    """Return the error for a request that exceeds the permits of an object, or those of each namespace."""
-    asked = max(n for o, n in zip(request.objects, request.permits, strict=True) if o.id == reply.object)
-    most, each = (reply.cap, " for each namespace") if 0 < reply.cap < reply.permits else (reply.permits, "")
-    return Impossible(f"{reply.object} has {most} permit{'s' if most > 1 else ''}{each}: {asked} can never be granted")
-
-
-def _renewal(keys: ObjectKeys, holder: str, token: int | None, ttl_ms: int | None, seconds: float = math.inf) -> Call:
+def _renewal(
+    keys: ObjectKeys,
+    holder: str,
+    token: int | None,
+    ttl_ms: int | None,
+    seconds: float = math.inf,
+    *,
+    member: str | None,
+) -> Call:
     args = (holder, "" if token is None else token, -1 if ttl_ms is None else ttl_ms)
-    return Call(RENEW, keys.meta, args, CONFIGURED, seconds)
+    return Call(RENEW, keys.meta, (*args, member) if member else args, CONFIGURED, seconds)
 
 
 def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
@@ -517,18 +343,23 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
     ttl_ms: int | None,
     seconds: float = math.inf,
     sent: object = None,
+    *,
+    member: str | None = None,
 ) -> Flow[Hold]:
-    """Renew the lease. A TTL of None keeps the one it had. With `sent`, the call was sent before.
+    """Renew the lease for one member, or for all. A TTL of None keeps the one it had.
 
+    With `sent`, the call was sent before.
     Raises `LeaseLost` if the holder does not hold it, `NotFound`, `Unavailable` (at the latest after `seconds`).
     """
-    answer = yield Receive(sent, seconds) if sent else _renewal(keys, holder, token, ttl_ms, seconds)
+    answer = yield Receive(sent, seconds) if sent else _renewal(keys, holder, token, ttl_ms, seconds, member=member)
     code, _, current, left, permits = answer.reply
     if code == Code.ABSENT:
         raise absent(keys)
     if code != Code.RENEWED:
         raise LeaseLost(f"{keys.id} is not held by {holder}: it never was, has ended or was given to another")
-    return Hold(keys, holder, permits, int(current), left, since=answer.sent)
+    hold = Hold(keys, holder, permits, int(current), left, since=answer.sent)
+    hold.member = member
+    return hold
 
 
 class Released(StrEnum):
@@ -557,13 +388,14 @@ def release_call(
     *,
     detail: str = "",
     seconds: float = math.inf,
+    member: str | None = None,
 ) -> Call:
-    """Return the call that releases the holder's lease. Repeating it does no harm.
+    """Return the call that releases the holder's lease, or by which a `member` leaves it. It may be repeated.
 
     The object's history names it `event`, with this `detail`.
     """
     arguments = (new_request_id(), holder, "" if token is None else token, event, detail)
-    return Call(RELEASE, keys.meta, arguments, BEHIND_SENTINELS, seconds)
+    return Call(RELEASE, keys.meta, (*arguments, member) if member else arguments, BEHIND_SENTINELS, seconds)
 
 
 def call_after(sent: object, call: Call) -> Flow[Answer]:
@@ -581,10 +413,16 @@ def released(answer: Answer) -> Released:
 
 
 def release(
-    keys: ObjectKeys, holder: str, token: int | None = None, event: str = "released", *, detail: str = ""
+    keys: ObjectKeys,
+    holder: str,
+    token: int | None = None,
+    event: str = "released",
+    *,
+    detail: str = "",
+    member: str | None = None,
 ) -> Flow[Released]:
     """Release the holder's lease, and return the state in which it was. Raises `NotFound`, `Unavailable`."""
-    answer = yield release_call(keys, holder, token, event, detail=detail)
+    answer = yield release_call(keys, holder, token, event, detail=detail, member=member)
     if answer.reply[0] == Code.ABSENT:
         raise absent(keys)
     return released(answer)

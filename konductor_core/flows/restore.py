@@ -34,7 +34,7 @@ GATE: Final = FUNCTIONS["gate_import"]
 
 @dataclass(frozen=True, slots=True)
 class RecoveredLease:
-    """The last known state of a lease. With a `ttl_ms` of 0 it never expires."""
+    """The last known state of a lease. With a `ttl_ms` of 0 it never expires. A shared one lists `members`."""
 
     holder: str
     token: int
@@ -44,6 +44,9 @@ class RecoveredLease:
     pod: str = ""
     uid: str = ""
     node: str = ""
+    client: str = ""
+    is_hold: bool = False
+    members: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +62,8 @@ class RecoveredPermits:
     result: str = ""
     pause_ms: int = 0
     """The time for which keys of the object grant nothing, because leases of some are lost."""
+    newest: str = ""
+    """The newest request of a mutex with `onConflict`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,9 +142,10 @@ def restore(
 
 
 def _leases(state: RecoveredPermits) -> list[str | int]:
-    row: list[str | int] = [state.done_ms, state.executor, state.result, state.pause_ms]
+    row: list[str | int] = [state.done_ms, state.executor, state.result, state.pause_ms, state.newest]
     for each in state.leases:
         row += (each.holder, each.token, each.permits, each.since_ms, each.ttl_ms, each.pod, each.uid, each.node)
+        row += (each.client, int(each.is_hold), "\n".join(each.members))
     return row
 
 

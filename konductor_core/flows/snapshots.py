@@ -6,6 +6,7 @@ import json
 from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from konductor_core.flows.conflicts import Newest
 from konductor_core.flows.latches import NO_POD
 from konductor_core.flows.objects import absent
 from konductor_core.flows.steps import Call, Flow
@@ -22,6 +23,7 @@ from konductor_core.models import (
     GateSpec,
     GateStatus,
     Holder,
+    LeaseMember,
     Listener,
     Member,
     NamespaceUse,
@@ -37,6 +39,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED, mode_of
 from konductor_core.values.guests import guest_of
 from konductor_core.values.identity import Kind
+from konductor_core.values.members import split_member
 from konductor_core.values.names import unescaped
 from konductor_core.values.process import split_place
 
@@ -159,8 +162,8 @@ def _permits(keys: ObjectKeys, reply: list[Any]) -> PermitStatus:
         spec=_permit_spec(keys.kind, meta),
         holders_total=int(head[4]),
         waiting=int(head[5]),
-        holders=tuple(_holder(keys, row) for row in reader.rows(10)),
-        waiters=tuple(waiter_of(keys, position, row) for position, row in enumerate(reader.rows(6), 1)),
+        holders=tuple(_holder(keys, row, meta) for row in reader.rows(13)),
+        waiters=tuple(waiter_of(keys, position, row) for position, row in enumerate(reader.rows(7), 1)),
         namespaces=tuple(NamespaceUse(namespace=row[0], in_use=row[1], waiting=row[2]) for row in reader.rows(3)),
         counters=_counters_of(meta, _PERMIT_COUNTERS),
         **_only(keys.kind, head, meta, reader),
@@ -182,7 +185,10 @@ _PERMIT_COUNTERS: Final = {
 def _permit_spec(kind: Kind, meta: dict[str, str]) -> Spec:
     ttl_ms = int(meta["ttl"])
     if kind is not Kind.SEMAPHORE:
-        return cast("type[LockSpec]", SPECS[kind])(ttl_ms, max_bypass_ms=int(meta["bypass"]), **_keying(meta))
+        own: dict[str, Any] = _keying(meta) | (
+            {"on_conflict": meta.get("conflict", "Queue")} if kind is Kind.MUTEX else {}
+        )
+        return cast("type[LockSpec]", SPECS[kind])(ttl_ms, max_bypass_ms=int(meta["bypass"]), **own)
     return SemaphoreSpec(
         permits=int(meta["permits"]),
         ttl_ms=ttl_ms,
@@ -202,6 +208,8 @@ def _only(kind: Kind, head: list[Any], meta: dict[str, str], reader: Reader) -> 
         return {"renewals": int(meta.get("renewals") or 0), "transitions": int(meta.get("transitions") or 0)}
     if kind is Kind.ONCE:
         return _of_once(meta) | {"listening": int(reader.take(1)[0]), "listeners": listeners_of(reader.rows(2))}
+    if kind is Kind.MUTEX and "conflict" in meta and (newest := Newest.parse(meta.get("latest"))).time_ms:
+        return {"newest": newest.holder, "newest_ms": newest.time_ms, "newest_uid": newest.work}
     return {}
 
 
@@ -217,8 +225,13 @@ def _of_once(meta: dict[str, str]) -> dict[str, Any]:
     }
 
 
-def _holder(keys: ObjectKeys, row: list[Any]) -> Holder:
-    holder, expires, token, permits, since, ttl, place, uid, node, claim = row
+def _members(names: str) -> tuple[LeaseMember, ...]:
+    return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name)
+
+
+def _holder(keys: ObjectKeys, row: list[Any], meta: dict[str, str]) -> Holder:
+    holder, expires, token, permits, since, ttl, place, uid, node, claim, client, hold, members = row
+    newest = Newest.parse(meta.get("latest") if meta.get("conflict") == "Replace" else "")
     pod, within = split_place(place)
     amount = int(permits or 1)
     return Holder(
@@ -235,12 +248,16 @@ def _holder(keys: ObjectKeys, row: list[Any]) -> Holder:
         node=node,
         within=within,
         pending=bool(claim),
+        client=client,
+        members=_members(members),
+        hold=bool(hold),
+        superseded_by=newest.holder if newest.stops == token else "",
     )
 
 
 def waiter_of(of: ObjectKeys | ObjectRef, position: int, row: list[Any]) -> Waiter:
     """Return the waiter that a row of a reply describes."""
-    holder, request, permits, priority, since, place = row
+    holder, request, permits, priority, since, place, *followers = row
     pod, within = split_place(place)
     return Waiter(
         holder=holder,
@@ -253,6 +270,7 @@ def waiter_of(of: ObjectKeys | ObjectRef, position: int, row: list[Any]) -> Wait
         pod=pod,
         namespace=guest_of(holder, of.namespace),
         within=within,
+        followers=_members("".join(followers)),
     )
 
 

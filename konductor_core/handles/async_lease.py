@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Protocol, 
 
 from konductor_core.drivers.tasks.runtime import AsyncFlag, check_callback, finish, outlast
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows import leases, permits
+from konductor_core.flows import conflicts, leases, permits
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks, is_last_block, note_block
 from konductor_core.handles.holding import Holding, Limited
@@ -104,6 +104,7 @@ class AsyncLease(Holding):
     _timer: asyncio.TimerHandle | None = None
     _watchdog: leases.Watchdog | None = None
     _is_lost_used = False
+    _rivalry: _Renewal | None = None
 
     def __init__(
         self,
@@ -126,6 +127,29 @@ class AsyncLease(Holding):
         self._renewing = renewing
         if renewing or hold.confirmation:
             self._start_renewal(at_once=at_once)
+        if hold.may_be_replaced:
+            self._watch_rivals()
+
+    @property
+    def superseded(self) -> asyncio.Event:
+        """Set within a second after a newer request has asked the holder to stop: see `on_conflict` of a mutex.
+
+        The lease is held until it is released, and only then the other request is granted.
+        """
+        self._hold.check_process()
+        return self._watch_rivals()
+
+    def _watch_rivals(self) -> asyncio.Event:
+        event: asyncio.Event = self.__dict__.setdefault("_superseded", asyncio.Event())
+
+        async def watch(task: _Renewal) -> None:
+            self._note_winner(await self._driver.run(conflicts.await_winner(self._hold), stop=task.stopped), event)
+
+        if self._rivalry is None and self._may_be_superseded:
+            with suppress(RuntimeError):  # no event loop runs in this thread
+                asyncio.get_running_loop()
+                self._rivalry = _Renewal(watch, self._hold.keys.name)
+        return event
 
     @property
     def lost(self) -> asyncio.Event:
@@ -166,7 +190,7 @@ class AsyncLease(Holding):
         """Stop renewing and release the lease, also if this is cancelled. Doing it twice does no harm."""
         hold = self._hold
         self._give_up()
-        call = permits.release_call(hold.keys, hold.holder, hold.token, seconds=self.limit)
+        call = permits.release_call(hold.keys, hold.holder, hold.token, seconds=self.limit, member=hold.member)
         if sent := hold.take_confirmation():
             answer = await self._driver.run(permits.call_after(sent, call))
         else:
@@ -177,6 +201,8 @@ class AsyncLease(Holding):
         """Stop renewing in the background."""
         self._hold.check_process()
         self._is_given_up, self._renewing = True, False
+        if self._rivalry is not None:
+            self._rivalry.stop()
         if self._renewal is not None:
             self._renewal.stop()
         if self._timer is not None:
@@ -266,7 +292,7 @@ class AsyncLease(Holding):
 
 
 class _Renewal:
-    """A task that renews a lease until it is told to stop or the lease is lost."""
+    """A task that renews or watches a lease until it is told to stop or the lease is lost."""
 
     def __init__(self, keep: Callable[[_Renewal], Coroutine[Any, Any, None]], name: str) -> None:
         self.stopped = AsyncFlag()

@@ -116,12 +116,12 @@ class Blocks(Generic[H]):
             return [each for each in doubted if self._open.pop(each, None) is not None]
 
 
-_SHARED: Final[dict[tuple[int, str, str, int], set[object]]] = {}
-"""The open blocks of each grant. Requests of one named holder get the same grant."""
+_SHARED: Final[dict[tuple[object, ...], set[object]]] = {}
+"""The open blocks of each grant. Requests of one client under a named holder are one member of the same grant."""
 
 
-def _grant(hold: Hold) -> tuple[int, str, str, int]:
-    return os.getpid(), hold.keys.meta, hold.holder, hold.token
+def _grant(hold: Hold) -> tuple[object, ...]:
+    return os.getpid(), hold.keys.meta, hold.holder, hold.token, hold.member
 
 
 def note_block(hold: Hold) -> None:

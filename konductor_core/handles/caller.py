@@ -13,6 +13,7 @@ from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
 from konductor_core.values.guests import USER_PREFIX, holder_in
 from konductor_core.values.interruptions import reraise_interruption
+from konductor_core.values.members import JOB_STAMP, JobStamp, member_name
 from konductor_core.values.names import check_count, check_holder, check_priority
 from konductor_core.values.participants import COPY, Participant
 
@@ -31,6 +32,9 @@ class Caller(NamedTuple):
 
     `holder` is the holder given to the client, or None. `base` is the default without a suffix. All processes of a host
     have the same `base` if it is `shared`. `home` is the namespace of the pod, where known.
+
+    Under a holder with a name, each `client` is a member of its own. Without one, the caller acts for its pod or host.
+    With `is_hold`, its leases outlast the pod.
     """
 
     base: str
@@ -38,6 +42,9 @@ class Caller(NamedTuple):
     owner: Owner
     shared: bool
     home: str = ""
+    client: str = ""
+    job: JobStamp = JobStamp()
+    is_hold: bool = False
 
     @classmethod
     def of(cls, settings: Settings, holder: str | None) -> Caller:
@@ -46,7 +53,13 @@ class Caller(NamedTuple):
         home = process.pod_namespace(
             os.environ, settings.redis_username or parse_redis_url(settings.redis_url).username
         )
-        return cls(settings.holder, given, process.owner(os.environ), settings.holder_is_shared, home)
+        owner, job = process.owner(os.environ), JobStamp.parse(os.environ.get(JOB_STAMP))
+        return cls(settings.holder, given, owner, settings.holder_is_shared, home, process.random_suffix(), job)
+
+    @property
+    def member(self) -> str | None:
+        """The member for which it renews and releases a lease by the holder's name; None stands for all."""
+        return None if self.client else member_name(self.owner)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _unpickle, tuple(self)
@@ -133,6 +146,9 @@ class Caller(NamedTuple):
             endless=force or bool(self.owner.uid),
             priority=check_priority(priority),
             owner=self.owner,
+            client=f"{self.client}.{os.getpid()}" if holder and self.client else "",
+            job=self.job,
+            is_hold=self.is_hold,
         )
 
     def ttl_ms(self, ttl: Duration, *, force: bool = False) -> int:
@@ -180,6 +196,7 @@ def keying(*, keyed: bool, key_ttl: Duration | None) -> dict[str, Any]:
 def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     """Return the caller of a handle that was pickled in another process, perhaps in another pod."""
     caller, here = Caller(*values), process.owner(os.environ)
+    caller = caller._replace(client=process.random_suffix(), job=JobStamp.parse(os.environ.get(JOB_STAMP)))
     if caller.owner == here:
         return caller
     base, home = process.base_holder(os.environ), process.pod_namespace(os.environ, USER_PREFIX + caller.home)

@@ -13,6 +13,7 @@ from konductor_core.handles.caller import lease_ttl_ms
 from konductor_core.values import process
 from konductor_core.values.clock import boot_id, boottime
 from konductor_core.values.durations import about
+from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from konductor_core.flows.permits import Hold, Released
@@ -46,6 +47,9 @@ class Holding:
     """True if `lost` was set because a lease without renewals has reached its deadline. It can still be renewed."""
     _group_lost: Any = None
     """The event of the leases that were acquired together with this one."""
+    _group_superseded: Any = None
+    superseded_by = ""
+    """The holder that has asked it to stop, once `superseded` is set."""
     _released = False
     _released_early = False
     """True if the caller has released it before the end of its block, which then has nothing to do."""
@@ -79,6 +83,11 @@ class Holding:
     def is_start(self) -> bool:
         """True if it counts as a start in a semaphore's window: it needs no renewal, and a release does nothing."""
         return self._hold.is_start
+
+    @property
+    def may_be_replaced(self) -> bool:
+        """True if it is known to be of a mutex with `onConflict: Replace`."""
+        return self._hold.may_be_replaced
 
     @property
     def expires_in(self) -> float:
@@ -116,6 +125,16 @@ class Holding:
 
     def _set_lost(self) -> None:
         raise NotImplementedError
+
+    @property
+    def _may_be_superseded(self) -> bool:
+        return self._hold.keys.kind is Kind.MUTEX and not self._is_given_up and self.is_ours
+
+    def _note_winner(self, winner: str, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
+        if winner:
+            self.superseded_by = winner
+            for each in filter(None, (event, self._group_superseded)):
+                each.set()
 
     def _noted(self, released: Released) -> Released:
         """Note the answer to a release, and return it."""
@@ -178,6 +197,11 @@ class Holdings(Sequence[H]):
     def expires_in(self) -> float:
         """Seconds until the first lease may expire, by the boot clock; infinite without an end."""
         return min(lease.expires_in for lease in self)
+
+    @property
+    def superseded_by(self) -> str:
+        """The holder that has asked one of them to stop, once `superseded` is set."""
+        return next((lease.superseded_by for lease in self if lease.superseded_by), "")
 
     def check_process(self) -> None:
         """Raise `NotHolder` in any process but the one that acquired the leases."""

@@ -9,14 +9,14 @@ import threading
 import weakref
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
 from contextlib import suppress
-from functools import wraps
+from functools import partial, wraps
 from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
 
 from konductor_core.drivers.threads.poller import poll
 from konductor_core.drivers.threads.runtime import Flag, check_callback, spawn
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows import leases, permits
+from konductor_core.flows import conflicts, leases, permits
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks, is_for_block, is_last_block, note_block
 from konductor_core.handles.holding import Holding, Limited
@@ -85,6 +85,7 @@ class Lease(Holding):
 
     _driver: Driver
     _renewal: _Renewal | None = None
+    _rivalry: tuple[threading.Event, Flag] | None = None
 
     def __init__(
         self,
@@ -107,6 +108,24 @@ class Lease(Holding):
         self._renewing = renewing
         if renewing:
             self._start_renewal(at_once=at_once)
+        if hold.may_be_replaced:
+            self._watch_rivals()
+
+    @property
+    def superseded(self) -> threading.Event:
+        """Set within a second after a newer request has asked the holder to stop: see `on_conflict` of a mutex.
+
+        The lease is held until it is released, and only then the other request is granted.
+        """
+        self._hold.check_process()
+        return self._watch_rivals()
+
+    def _watch_rivals(self) -> threading.Event:
+        new = threading.Event(), Flag()
+        event, stop = rivalry = self.__dict__.setdefault("_rivalry", new)
+        if rivalry is new and self._may_be_superseded:
+            spawn(partial(_await_winner, weakref.ref(self), self._driver, self._hold, event, stop))
+        return cast("threading.Event", event)
 
     @property
     def lost(self) -> threading.Event:
@@ -154,7 +173,7 @@ class Lease(Holding):
         """Stop renewing and release the lease, also if a signal interrupts this. Doing it twice does no harm."""
         hold = self._hold
         self._give_up()
-        call = permits.release_call(hold.keys, hold.holder, hold.token, seconds=self.limit)
+        call = permits.release_call(hold.keys, hold.holder, hold.token, seconds=self.limit, member=hold.member)
         if sent := hold.take_confirmation():
             answer = self._driver.run(permits.call_after(sent, call))
         else:
@@ -165,6 +184,8 @@ class Lease(Holding):
         """Stop renewing in the background."""
         self._hold.check_process()
         self._is_given_up, self._renewing = True, False
+        if self._rivalry is not None:
+            self._rivalry[1].set()
         if self._renewal is not None:
             self._renewal.stop()
 
@@ -288,6 +309,14 @@ class _Renewal:
         if is_last_block(self._hold):
             with suppress(KonductorError):  # the TTL ends it
                 Lease(self._driver, self._hold).release()
+
+
+def _await_winner(
+    lease: Callable[[], Lease | None], driver: Driver, hold: Hold, event: threading.Event, stop: Flag
+) -> None:
+    winner = driver.run(conflicts.await_winner(hold), stop=stop)
+    if held := lease():
+        held._note_winner(winner, event)  # noqa: SLF001 - our own
 
 
 def serve_until_lost(serve: Callable[[Lease], T], lease: Lease) -> T | None:

@@ -16,10 +16,10 @@ if TYPE_CHECKING:
     from konductor_core.models.failures import Failure, OnFailure
     from konductor_core.models.gate import Check, Condition, GateOverride, GatePhase, GateSpec, GateStatus, GateVerdict
     from konductor_core.models.lease import LeasePhase, LeaseSpec, LeaseStatus
-    from konductor_core.models.mutex import MutexPhase, MutexSpec, MutexStatus
+    from konductor_core.models.mutex import MutexPhase, MutexSpec, MutexStatus, OnConflict
     from konductor_core.models.objects import Event, Listener, Status
     from konductor_core.models.once import OncePhase, OnceSpec, OnceStatus
-    from konductor_core.models.permits import Holder, LockSpec, NamespaceUse, PermitStatus, Policy, Waiter
+    from konductor_core.models.permits import Holder, LeaseMember, LockSpec, NamespaceUse, PermitStatus, Policy, Waiter
     from konductor_core.models.registry import SPECS, STATUSES
     from konductor_core.models.rwmutex import RWMutexPhase, RWMutexSpec, RWMutexStatus
     from konductor_core.models.semaphore import SemaphorePhase, SemaphoreSpec, SemaphoreStatus
@@ -42,6 +42,7 @@ __all__ = [
     "GateStatus",
     "GateVerdict",
     "Holder",
+    "LeaseMember",
     "LeasePhase",
     "LeaseSpec",
     "LeaseStatus",
@@ -53,6 +54,7 @@ __all__ = [
     "MutexSpec",
     "MutexStatus",
     "NamespaceUse",
+    "OnConflict",
     "OnFailure",
     "OncePhase",
     "OnceSpec",
@@ -90,6 +92,7 @@ _WHERE: Final = {
     "GateStatus": "gate",
     "GateVerdict": "gate",
     "Holder": "permits",
+    "LeaseMember": "permits",
     "LeasePhase": "lease",
     "LeaseSpec": "lease",
     "LeaseStatus": "lease",
@@ -101,6 +104,7 @@ _WHERE: Final = {
     "MutexSpec": "mutex",
     "MutexStatus": "mutex",
     "NamespaceUse": "permits",
+    "OnConflict": "mutex",
     "OnFailure": "failures",
     "OncePhase": "once",
     "OnceSpec": "once",

@@ -64,6 +64,14 @@ class BarrierSpec(Spec):
         if self.quorum is not None and self.cyclic:
             raise InvalidInput(f"quorum {self.quorum} cannot be combined with cyclic: leave one of them out")
 
+    def flaw_for_holds(self, key: str) -> str:
+        """Return why the barrier, or this key of it, might never end a hold, and the remedy; else nothing."""
+        if self.cyclic:
+            return "is cyclic, so that it never stays open to end a hold: use a keyed barrier"
+        if not self.timeout_ms:
+            return "has no timeout, so that a hold might last for ever: give it one"
+        return "is keyed: name a key, or give the pods a run" if self.keyed and not key else ""
+
     @property
     def needed(self) -> int:
         """The number of arrivals that opens the barrier."""

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar, Literal, get_args
 
-from konductor_core.models.base import Column, nested_spec
+from konductor_core.models.base import Column, choice, moment, nested_spec, text
 from konductor_core.models.permits import LockSpec, PermitStatus
 from konductor_core.values.identity import Kind
 
-__all__ = ["MutexPhase", "MutexSpec", "MutexStatus"]
+__all__ = ["MutexPhase", "MutexSpec", "MutexStatus", "OnConflict"]
 
 MutexPhase = Literal["Unlocked", "Locked"]
+OnConflict = Literal["Queue", "Skip", "KeepNewest", "Replace"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +21,17 @@ class MutexSpec(LockSpec):
 
     kind: ClassVar[Kind] = Kind.MUTEX
     about: ClassVar[str] = "A lock that one pod holds at a time, granted in arrival order."
+
+    on_conflict: OnConflict = field(
+        default="Queue",
+        kw_only=True,
+        metadata=choice(
+            "What a request does that finds the mutex held. With Queue, the default, it waits. With Skip it ends at "
+            "once. With KeepNewest it waits, and ends all older waiters. With Replace it also asks the holder to stop.",
+            *get_args(OnConflict),
+            sparse=True,
+        ),
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,6 +46,11 @@ class MutexStatus(PermitStatus):
     )
 
     spec: MutexSpec = field(metadata=nested_spec())
+    newest: str = field(default="", metadata=text("With onConflict, the holder of the newest request.", sparse=True))
+    newest_ms: int | None = field(
+        default=None, metadata=moment("The time of its Job, else that of the request.", name="newestAt")
+    )
+    newest_uid: str = field(default="", metadata=text("The uid of its Job or pod.", sparse=True))
 
     @property
     def phase(self) -> MutexPhase:

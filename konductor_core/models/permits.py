@@ -25,7 +25,7 @@ from konductor_core.values.names import PRIORITY_MAX
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["ABOUT_MAX_BYPASS", "Holder", "LockSpec", "NamespaceUse", "PermitStatus", "Policy", "Waiter"]
+__all__ = ["ABOUT_MAX_BYPASS", "Holder", "LeaseMember", "LockSpec", "NamespaceUse", "PermitStatus", "Policy", "Waiter"]
 
 Policy = Literal["Strict", "Backfill"]
 
@@ -51,6 +51,16 @@ class LockSpec(Spec):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LeaseMember(Model):
+    """One of the pods and clients that hold or wait under the same name."""
+
+    pod: str = field(default="", metadata=text("The pod, where known.", sparse=True))
+    uid: str = field(default="", metadata=text("The uid of the pod.", sparse=True))
+    node: str = field(default="", metadata=text("The node of the pod.", sparse=True))
+    client: str = field(default="", metadata=text("The ID of the client, unless it is the pod itself.", sparse=True))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Holder(Model):
     """One lease. An `expires_ms` of None never expires. A `pending` one is not confirmed by its waiter yet."""
 
@@ -73,6 +83,21 @@ class Holder(Model):
     pending: bool = field(
         default=False, metadata=flag("Granted to a waiter that has not confirmed it yet.", sparse=True)
     )
+    client: str = field(default="", metadata=text("The ID of the client that has named this holder.", sparse=True))
+    members: tuple[LeaseMember, ...] = field(
+        default=(), metadata=items("Those that share the lease, in place of its pod.", LeaseMember, sparse=True)
+    )
+    hold: bool = field(
+        default=False, metadata=flag("It outlasts its members, as konductor.io/hold-until asks.", sparse=True)
+    )
+    superseded_by: str = field(default="", metadata=text("The newer holder that has asked it to stop.", sparse=True))
+
+    @property
+    def users(self) -> tuple[LeaseMember, ...]:
+        """The members of a shared lease, else its only one. A hold has none between two pods."""
+        if self.members or self.hold:
+            return self.members
+        return (LeaseMember(pod=self.pod, uid=self.uid, node=self.node, client=self.client),)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,6 +118,9 @@ class Waiter(Model):
     namespace: str = field(default="", metadata=text("The namespace of the pod, if it is another.", sparse=True))
     within: str = field(
         default="", metadata=text("The holder of the koncli exec around it, outside pods.", sparse=True)
+    )
+    followers: tuple[LeaseMember, ...] = field(
+        default=(), metadata=items("The other members of the holder that wait with it.", LeaseMember, sparse=True)
     )
 
 

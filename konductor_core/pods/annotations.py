@@ -14,6 +14,7 @@ from konductor_core.settings.connection import CA_KEY, MIN_REPLICAS_KEY, SENTINE
 from konductor_core.values.identity import GROUP, Kind
 
 __all__ = [
+    "ACQUIRER",
     "ACQUIRES",
     "ARRIVES",
     "CA_KEY",
@@ -45,6 +46,7 @@ __all__ = [
     "SCHEDULING_GATE",
     "SENTINEL_KEYS",
     "STOPPED",
+    "SUPERSEDED",
     "SYSTEM_NAMESPACE",
     "TLS_SINCE",
     "TRUE",
@@ -299,8 +301,21 @@ class Annotation(StrEnum):
     HOLDER = (
         "holder",
         "text of up to 253 bytes, with `$(POD_NAME)`, `$(POD_UID)` and `$(NODE_NAME)` as variables",
-        "Name of the holder; by default the pod's name. Pods with the same holder share one lease.",
+        (
+            "Name of the holder; by default the pod's name. Pods with the same holder queue as one and share one "
+            "lease, which ends when the last of them has ended."
+        ),
         "nightly-$(NODE_NAME)",
+    )
+    HOLD_UNTIL = (
+        "hold-until",
+        "`job`, or `barrier/name`",
+        (
+            "With `job`, the pods of a Job share their leases, and keep them between pods until the Job has ended, is "
+            "suspended or is deleted. With a barrier, the pods of one run that name it do so until it has opened or "
+            "failed. It needs a timeout. The leases last at least as long as a pod that has them runs."
+        ),
+        "barrier/tested",
     )
     INIT_FIRST = (
         "init-first",
@@ -394,6 +409,9 @@ ACQUIRES: Final = {
 ARRIVES: Final = {Kind.BARRIER: Annotation.ARRIVE_BARRIER, Kind.WAITGROUP: Annotation.DONE_WAITGROUP}
 """The annotations that arrive or are done, by kind."""
 
+ACQUIRER: Final = "konductor-acquire"
+"""The name of the init container that acquires the leases of a pod."""
+
 KEEPER: Final = "konductor-keeper"
 """The name of the sidecar that renews the leases of a pod."""
 
@@ -420,10 +438,13 @@ DONE_INDEXES: Final = f"arrival.{GROUP}/done-indexes"
 """Annotation by `koncli rerun`: the indexes of a Job that an earlier attempt has completed, such as `0,2-4`."""
 
 STOPPED: Final = f"arrival.{GROUP}/stopped"
-"""Annotation by the controller, of a pod that it deletes because of `on-lost`. Such a pod does not arrive."""
+"""Annotation by the controller, of a pod that it deletes for `on-lost` or `onConflict`. Such a pod does not arrive."""
+
+SUPERSEDED: Final = "Superseded"
+"""The value of that annotation for `onConflict`."""
 
 LEASE_LOST: Final = "LeaseLost"
-"""The value of that annotation, and the first word of the termination message of a keeper that has sent SIGTERM."""
+"""Its value for `on-lost`, and the first word of the termination message of a keeper that has sent SIGTERM."""
 
 COORDINATED_LABEL: Final = f"{PREFIX}coordinated"
 """Label of the pods that the webhook has changed. The controller watches the pods that have it, whatever its value."""

@@ -12,8 +12,9 @@ from konductor_core.errors import InvalidInput, did_you_mean, quoted
 from konductor_core.pods.annotation_values import PLACEHOLDER, Values
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, PREFIX, WAITS, Annotation
 from konductor_core.values.durations import MIN_KEPT_TTL, SCHEDULE_TIMEOUT, SECOND, START_TIMEOUT
+from konductor_core.values.holds import job_holder
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.names import COUNT_MAX, PRIORITY_MAX, check_holder
+from konductor_core.values.names import COUNT_MAX, PRIORITY_MAX, check_holder, split_key
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -84,7 +85,8 @@ class Arrive(Target):
 class Coordination:
     """The checked annotations of a pod. Times are in milliseconds; None stands for the object's value or no limit.
 
-    `renews` is false if what the pod acquires only counts as a start, which nothing renews or releases.
+    `renews` is false if what the pod acquires only counts as a start, which nothing renews or releases. `hold_until`
+    is `job`, or the barrier that ends the pod's hold, with the run in place of a key; empty without a hold.
     """
 
     inject: bool = True
@@ -107,6 +109,7 @@ class Coordination:
     early_release: bool = False
     api: bool = False
     holder: str | None = None
+    hold_until: str = ""
     init_first: tuple[str, ...] = ()
     connect: tuple[str, ...] | None = None
     image: str | None = None
@@ -145,6 +148,14 @@ class Coordination:
         """
         values = {"POD_NAME": pod, "POD_UID": uid, "NODE_NAME": ""}
         return check_holder(PLACEHOLDER.sub(lambda match: values[match[1]], self.holder)) if self.holder else pod
+
+    def hold_holder(self, job: str, uid: str) -> str:
+        """Return the holder of the pod's hold, given its Job; empty without a hold. Raises `InvalidInput`."""
+        if self.hold_until != "job":
+            return self.hold_until
+        if not uid:
+            raise InvalidInput(f"annotation {Annotation.HOLD_UNTIL} 'job' is for the pods of a Job: name a barrier")
+        return job_holder(job, uid)
 
     @classmethod
     def from_annotations(cls, annotations: Mapping[str, str] | None) -> Coordination:
@@ -188,6 +199,7 @@ class Coordination:
             early_release=values.flag(Annotation.EARLY_RELEASE, default=False),
             api=values.flag(Annotation.API, default=False),
             holder=values.holder(Annotation.HOLDER),
+            hold_until=_hold_until(values),
             init_first=values.words(Annotation.INIT_FIRST),
             connect=_containers(values),
             image=values.word(Annotation.IMAGE),
@@ -213,6 +225,22 @@ def _containers(values: Values) -> tuple[str, ...] | None:
     return () if names == ("none",) else names
 
 
+def _hold_until(values: Values) -> str:
+    """Return `job`, a barrier with its key or the pod's run, or nothing."""
+    annotation = Annotation.HOLD_UNTIL
+    words = values.words(annotation)
+    if words and Annotation.HOLDER in values:
+        raise InvalidInput(f"annotation {annotation} names the holder itself: leave out {Annotation.HOLDER}")
+    if words in {(), ("job",)}:
+        return "".join(words)
+    kind, slash, target = words[0].partition("/")
+    if len(words) > 1 or not slash or kind != Kind.BARRIER.key:
+        raise InvalidInput(f"annotation {annotation} {quoted(values[annotation])} is unknown: use job or barrier/NAME")
+    name, key = split_key(target, f"annotation {annotation}: name")
+    barrier = Target(Kind.BARRIER, name, key=key or values.run(Annotation.RUN))
+    return check_holder(barrier.id, f"annotation {annotation} with its key or run")
+
+
 def _refuse_unknown(values: Values) -> None:
     for name in values:
         if name not in _KNOWN:
@@ -230,6 +258,7 @@ _HOLDING: Final = (
     Annotation.PRIORITY,
     Annotation.ON_LOST,
     Annotation.EARLY_RELEASE,
+    Annotation.HOLD_UNTIL,
 )
 
 

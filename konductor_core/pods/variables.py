@@ -35,7 +35,7 @@ _ADDED: Final = frozenset({"job-name", "controller-uid", "pod-template-hash", "c
 _TEXTS: Final = (Annotation.RUN, Annotation.ARRIVAL_ID)
 """The annotations that may have variables anywhere."""
 
-_LISTS: Final = frozenset((*WAITS.values(), *ACQUIRES.values(), *ARRIVES.values()))
+_LISTS: Final = frozenset((*WAITS.values(), *ACQUIRES.values(), *ARRIVES.values(), Annotation.HOLD_UNTIL))
 """The annotations that name objects, with variables in their keys."""
 _WITH_AMOUNTS: Final = (Annotation.ACQUIRE_SEMAPHORE, Annotation.ACQUIRE_RWMUTEX)
 
@@ -69,7 +69,7 @@ class Variables:
             try:
                 if annotation in _TEXTS:
                     return self._value(match)
-                _check_place(match)
+                _check_place(match, annotation)
                 return join_key("", self._value(match)).removeprefix("/")
             except InvalidInput as error:
                 raise InvalidInput(f"annotation {annotation}: {quoted(match[0])} {error.message}") from None
@@ -111,10 +111,10 @@ class Variables:
             raise InvalidInput("is outside the years 1 to 9999: correct the Job's scheduled time") from None
 
 
-def _check_place(variable: re.Match[str]) -> None:
+def _check_place(variable: re.Match[str], annotation: Annotation) -> None:
     """Raise `InvalidInput` unless a variable stands in the key of an entry."""
     entry = _VARIABLE.sub("", variable.string[: variable.start()]).rpartition(",")[2].rpartition("\n")[2]
-    if not _BEFORE_KEY.fullmatch(entry):
+    if not _BEFORE_KEY.fullmatch(entry.partition("/")[2] if annotation is Annotation.HOLD_UNTIL else entry):
         escapes = ", and in a key write = as %3D and : as %3A" if "/" in entry else ""
         raise InvalidInput(f"is not in a key: write it like name/{variable[0]}{escapes}")
 

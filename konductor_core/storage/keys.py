@@ -11,7 +11,10 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   when it got its last message, slow: it was skipped alive, moves:
                                                   how often it went on to another queue (probe probed answered), or
                                                   cancelled; TTL 60 s, kept by heartbeats. A guest has guestpod and
-                                                  guestuid in place of pod and uid, also in its lease.
+                                                  guestuid in place of pod and uid, also in its lease. client: the
+                                                  ID of a client with a named holder; time work: how new it is for
+                                                  onConflict, and its Job or pod; followed: other requests of its
+                                                  holder wait with it, each as `member <request>` -> its member.
                                                   The controller asks as `pod/<uid>` for an unscheduled pod: TTL 11 min
     konductor:{ns}:wake:<request>         list    a waiter blocks on it: `granted <when> <token> <ttl>`, `arm <ms>`,
                                                   `watch <ms>`, `look`, `probe`, `deleted`; TTL 60 s
@@ -23,6 +26,8 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   TTL 60 s, kept by the controller
     konductor:{ns}:pulse                  string  when a controller last reached Redis, the end of the grace period
                                                   after a gap, and that after a change of Redis' address; TTL 24 h
+    konductor:{ns}:holds                  zset    object, a newline and the holder of a hold -> when its lease was last
+                                                  known to be held, negated once superseded; TTL a week
     konductor:{ns}:guests                 string  the namespaces that this one is shared with, separated by spaces;
                                                   TTL 2 min, kept by the controller
     konductor:{ns}:hosts                  string  the same for the namespaces that this one has access to
@@ -50,13 +55,17 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
                                                   maxPerNamespace; shares: `<token>/<extra>/<total>`, then each
                                                   `<namespace>=<permits>`; queued: the number of waiters, and the
                                                   namespaces that they may be of; several: a request for several
-                                                  objects has queued under a cap; shared: it has had guests
+                                                  objects has queued under a cap; shared: it has had guests;
+                                                  conflict: onConflict; latest: the newest request, as `<time> <work>
+                                                  <token that it has asked to stop> <holder>`
                                                   of a once also: done executor sealed result failures
                                                   failed failer reason
     o:leases                              zset    holder -> expiry; +inf for a lease without an end
     o:weights                             hash    holder -> permits, for leases of more than one
     o:lease:<holder>                      hash    a readable copy: token permits since ttl request pod uid node
-                                                  (claim); its native TTL is the same expiry
+                                                  client (claim); its native TTL is the same expiry. A lease that is
+                                                  `shared` has, in place of the pod, `member <uid> <node> <client>
+                                                  <pod>` -> its own expiry; with `hold` it outlasts its members
     o:spare:<holder>                      hash    that of a pod at its last renewal, for the grace period; ends: the
                                                   expiry, prolonged: it has had such a period; TTL a day longer
     o:queue                               zset    waiting holder -> priority and place in one number; in serving order
@@ -172,6 +181,11 @@ def awaited(namespace: str) -> str:
 def obstacles(namespace: str) -> str:
     """Return the key of the controller's note on pods that cannot start."""
     return _of(namespace, "obstacles")
+
+
+def holds(namespace: str) -> str:
+    """Return the key of the sorted set of the namespace's holds."""
+    return _of(namespace, "holds")
 
 
 def pulse(namespace: str) -> str:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-NAME: Final = "konductor_cd24eb7714"
+NAME: Final = "konductor_cf0620efba"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -35,6 +35,7 @@ OPERATIONS: Final = (
     "permit_define",
     "permit_delete",
     "permit_heartbeat",
+    "permit_hold",
     "permit_import",
     "permit_lost",
     "permit_read",
@@ -52,8 +53,8 @@ OPERATIONS: Final = (
     "waitgroup_wait",
 )
 SOURCE: Final = """\
-#!lua name=konductor_cd24eb7714
-local LIBRARY = 'konductor_cd24eb7714'
+#!lua name=konductor_cf0620efba
+local LIBRARY = 'konductor_cf0620efba'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -140,7 +141,7 @@ local function members_between(key, least, most, limit, option)
   end)
 end
 local function score_of(value)
-  if value == 'inf' then
+  if value == 'inf' or value == '+inf' then
     return math.huge
   end
   return tonumber(value)
@@ -248,6 +249,9 @@ end
 local function pulse_key()
   return PREFIX .. 'pulse'
 end
+local function holds_key()
+  return PREFIX .. 'holds'
+end
 local function guests_key()
   return PREFIX .. 'guests'
 end
@@ -284,8 +288,8 @@ local function meta_of(id)
   return PREFIX .. string.gsub(id, '/', ':', 1)
 end
 lib.names = {alive_key=alive_key, awaited_key=awaited_key, dirty_key=dirty_key, guest_of=guest_of,
-  guests_key=guests_key, id_of=id_of, index_key=index_key, is_parked=is_parked, lease_key=lease_key,
-  meta_of=meta_of, names_key=names_key, namespace_of=namespace_of, pulse_key=pulse_key,
+  guests_key=guests_key, holds_key=holds_key, id_of=id_of, index_key=index_key, is_parked=is_parked,
+  lease_key=lease_key, meta_of=meta_of, names_key=names_key, namespace_of=namespace_of, pulse_key=pulse_key,
   request_key=request_key, sequence_key=sequence_key, spare_key=spare_key, split_id=split_id,
   waiters_key=waiters_key, wake_key=wake_key}
 end
@@ -296,7 +300,7 @@ local HISTORY_LENGTH = '500'
 local DIRTY_LIMIT = 10000
 local REPORTED = {
   opened = true, failed = true, closed = true, expired = true, lost = true, reclaimed = true, ['force-released'] = true,
-  reopened = true,
+  reopened = true, superseded = true,
 }
 local function set(object, field, value)
   object.fields[field] = value
@@ -671,8 +675,9 @@ do
       return
     end
     object.used = use == MAKES
-    local version, cap = unpack(call('HMGET', object.parent, 'keyed', 'cap'))
-    if version and version == object.keyed and (not cap) == (not object.cap) then -- earlier releases copy no cap
+    local version, cap, conflict = unpack(call('HMGET', object.parent, 'keyed', 'cap', 'conflict'))
+    local is_whole = (not cap) == (not object.cap) and conflict == (object.conflict or false)
+    if version and version == object.keyed and is_whole then -- earlier releases copy neither
       return
     end
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
@@ -852,10 +857,6 @@ local function pod_fields(holder)
   end
   return 'pod', 'uid'
 end
-local function read_pod(key)
-  local t = weigh(call('HMGET', key, 'guestpod', 'guestuid', 'pod', 'uid'))
-  return t[1] or t[3], t[2] or t[4]
-end
 local function copy_pod(request, lease)
   local t = call('HMGET', request, 'guestpod', 'guestuid')
   if t[1] and t[2] and t[2] ~= '' then
@@ -874,7 +875,7 @@ local function is_uninvited(holder)
   STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
   return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
 end
-lib.guests = {copy_pod=copy_pod, is_uninvited=is_uninvited, pod_fields=pod_fields, read_pod=read_pod}
+lib.guests = {copy_pod=copy_pod, is_uninvited=is_uninvited, pod_fields=pod_fields}
 end
 do
 local set = lib.journal.set
@@ -992,11 +993,50 @@ end
 lib.shares = {shares=shares}
 end
 do
+local MEMBER = 'member ' -- the beginning of such a field
+local MEMBERS_LIMIT = 1000
+local OTHER_FIELDS = 50
+local FIELDS_PER_STEP = 20
+local function member_name(pod, uid, node, client)
+  pod = pod and string.byte(pod) ~= 47 and pod or ''
+  return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
+end
+local function read_whole(key)
+  local count = call('HLEN', key)
+  if count > MEMBERS_LIMIT + OTHER_FIELDS then
+    error('WRONGTYPE ' .. key .. ' has more fields than a lease', 0)
+  end
+  STEPS = STEPS - math.floor(count / FIELDS_PER_STEP)
+  return weigh(call('HGETALL', key))
+end
+local function read_members(key)
+  local fields, list = read_whole(key), {}
+  for i = 1, #fields, 2 do
+    if string.sub(fields[i], 1, #MEMBER) == MEMBER then
+      list[#list + 1] = {field = fields[i], name = string.sub(fields[i], #MEMBER + 1), value = fields[i + 1]}
+    end
+  end
+  return list
+end
+local function is_crowded(key, name, has_ended)
+  if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
+    return false
+  end
+  local count = 0
+  for _, member in ipairs(read_members(key)) do
+    count = count + (has_ended(member) and 1 - call('HDEL', key, member.field) or 1)
+  end
+  return count >= MEMBERS_LIMIT
+end
+lib.member_lists = {MEMBER=MEMBER, MEMBERS_LIMIT=MEMBERS_LIMIT, is_crowded=is_crowded,
+  member_name=member_name, read_members=read_members, read_whole=read_whole}
+end
+do
+local read_whole = lib.member_lists.read_whole
 local lease_key, pulse_key, spare_key = lib.names.lease_key, lib.names.pulse_key, lib.names.spare_key
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
 local GRACE_PERIOD = 30000
 local LONGEST_OUTAGE = 86400000
-local FIELDS = {'token', 'permits', 'since', 'ttl', 'request', 'pod', 'uid', 'guestpod', 'guestuid', 'node'}
 local function read_pulse()
   local pulse = try('GET', pulse_key())
   local at, grace, moving = string.match(type(pulse) == 'string' and pulse or '', '^(%d+) (%d+) (%d+)$')
@@ -1008,20 +1048,21 @@ end
 local function write_pulse(grace, moving)
   call('SET', pulse_key(), text(NOW) .. ' ' .. text(grace) .. ' ' .. text(moving), 'PX', LONGEST_OUTAGE)
 end
-local function copy_lease(from, to, ...)
-  local values, fields = weigh(call('HMGET', from, unpack(FIELDS))), {...}
-  for i, field in ipairs(FIELDS) do
-    if values[i] then
-      fields[#fields + 1], fields[#fields + 2] = field, values[i]
-    end
-  end
+local function copy_lease(from, to)
+  local fields = read_whole(from)
+  call('UNLINK', to)
   call('HSET', to, unpack(fields))
+end
+local function prolong_spare(object, holder, moment)
+  if moment ~= math.huge then
+    call('HSET', spare_key(object, holder), 'ends', text(moment), 'prolonged', '0')
+    call('PEXPIREAT', spare_key(object, holder), text(moment + LONGEST_OUTAGE))
+  end
 end
 local function keep_spare(object, holder, moment)
   if moment ~= math.huge then
-    local spare = spare_key(object, holder)
-    copy_lease(lease_key(object, holder), spare, 'ends', text(moment), 'prolonged', '0')
-    call('PEXPIREAT', spare, text(moment + LONGEST_OUTAGE))
+    copy_lease(lease_key(object, holder), spare_key(object, holder))
+    prolong_spare(object, holder, moment)
   end
 end
 local function prolong_for_grace(object, holder, expiry)
@@ -1036,16 +1077,16 @@ local function prolong_for_grace(object, holder, expiry)
     return false
   end
   local twin, ends = lease_key(object, holder), text(moment)
-  call('UNLINK', twin) -- allowed at maxmemory, and so is what follows
   copy_lease(spare, twin)
+  call('HDEL', twin, 'ends', 'prolonged')
   call('PEXPIREAT', twin, ends)
   call('ZADD', object.leases, ends, holder)
   call('HSET', spare, 'ends', ends, 'prolonged', '1')
   object.ends, object.changed = false, true
   return true
 end
-lib.grace = {keep_spare=keep_spare, prolong_for_grace=prolong_for_grace, read_pulse=read_pulse,
-  write_pulse=write_pulse}
+lib.grace = {keep_spare=keep_spare, prolong_for_grace=prolong_for_grace, prolong_spare=prolong_spare,
+  read_pulse=read_pulse, write_pulse=write_pulse}
 end
 do
 local read_pulse, write_pulse = lib.grace.read_pulse, lib.grace.write_pulse
@@ -1237,7 +1278,7 @@ local function terms_of(object)
 end
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -1246,7 +1287,7 @@ local function open(id, meta)
     calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
     kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
     wanted = tonumber(m[14] or '') or 0, cap = m[15] and tonumber(m[15]), count = false, ends = false, offers = 0,
-    skipped = 0,
+    skipped = 0, conflict = m[17],
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
@@ -1278,7 +1319,7 @@ end
 do
 local pod_fields = lib.guests.pod_fields
 local record, set = lib.journal.record, lib.journal.set
-local guest_of, lease_key, request_key = lib.names.guest_of, lib.names.lease_key, lib.names.request_key
+local guest_of, lease_key = lib.names.guest_of, lib.names.lease_key
 local entry_of, expect_end = lib.permits.entry_of, lib.permits.expect_end
 local shares = lib.shares.shares
 local function moment_after(ttl)
@@ -1322,9 +1363,6 @@ local function set_permits(object, holder, permits, before)
   end
   set(object, 'extra', text(object.extra))
 end
-local function is_cancelled(request)
-  return call('HGET', request_key(request), 'cancelled')
-end
 local function add_lease(object, holder, moment)
   if call('ZADD', object.leases, 'NX', end_of(moment), holder) == 0 then
     return false
@@ -1352,6 +1390,9 @@ local function owner_fields(ask, claimed)
   end
   if ask.node ~= '' then
     fields[#fields + 1], fields[#fields + 2] = 'node', ask.node
+  end
+  if ask.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
   end
   return fields
 end
@@ -1390,13 +1431,210 @@ local function grant(object, ask, permits, moment, claimed)
   add_lease(object, entry_of(object, ask), moment)
   return describe_lease(object, ask, permits, moment, claimed)
 end
-lib.leases = {add_lease=add_lease, describe_lease=describe_lease, grant=grant, is_cancelled=is_cancelled,
-  moment_after=moment_after, moment_for=moment_for, set_expiry=set_expiry, set_permits=set_permits,
-  ttl_for=ttl_for}
+lib.leases = {add_lease=add_lease, describe_lease=describe_lease, grant=grant, moment_after=moment_after,
+  moment_for=moment_for, set_expiry=set_expiry, set_permits=set_permits, ttl_for=ttl_for}
+end
+do
+local keep_spare, prolong_spare, read_pulse = lib.grace.keep_spare, lib.grace.prolong_spare,
+  lib.grace.read_pulse
+local moment_after, set_expiry = lib.leases.moment_after, lib.leases.set_expiry
+local MEMBER, is_crowded, member_name, read_members = lib.member_lists.MEMBER, lib.member_lists.is_crowded,
+  lib.member_lists.member_name, lib.member_lists.read_members
+local lease_key = lib.names.lease_key
+local return_lease = lib.permits.return_lease
+local membership = {}
+do
+  function membership.read(object, holder)
+    local key = lease_key(object, holder)
+    local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
+      'uid', 'node', 'client', 'shared', 'hold'))
+    local pod, uid = t[6] or t[8], t[7] or t[9]
+    return t[1] and {
+      object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
+      claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13],
+      member = not t[12] and member_name(pod, uid, t[10], t[11]),
+    } or nil
+  end
+  local function end_of_lease(lease)
+    return score_of(call('ZSCORE', lease.object.leases, lease.holder) or '0')
+  end
+  local function end_of_member(member)
+    local ends = score_of(member.value) or 0
+    return ends <= NOW and string.byte(member.name) ~= 32 and math.max(read_pulse()) or ends
+  end
+  local function has_ended(member)
+    return end_of_member(member) <= NOW
+  end
+  function membership.list(key)
+    local names = {}
+    for _, member in ipairs(read_members(key)) do
+      names[#names + 1] = not has_ended(member) and member.name or nil
+    end
+    return names
+  end
+  function membership.is_crowded(lease, member)
+    return not lease.member and is_crowded(lease.key, member, has_ended)
+  end
+  function membership.share(lease)
+    if lease.member then
+      call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node', 'client')
+      call('HSET', lease.key, 'shared', '1', 'request', '', MEMBER .. lease.member, end_of(end_of_lease(lease)))
+      lease.member = false
+    end
+  end
+  function membership.settle(lease)
+    local last = lease.hold and moment_after(lease.ttl) or 0
+    for _, member in ipairs(read_members(lease.key)) do
+      last = math.max(last, end_of_member(member))
+    end
+    if last <= NOW then
+      return_lease(lease.object, lease.holder)
+      return false
+    end
+    set_expiry(lease.object, lease.holder, last)
+    keep_spare(lease.object, lease.holder, last)
+    return true
+  end
+  function membership.prolong(lease, moment)
+    if moment > end_of_lease(lease) then
+      set_expiry(lease.object, lease.holder, moment)
+      prolong_spare(lease.object, lease.holder, moment)
+    end
+  end
+  function membership.renew(lease, member, moment)
+    membership.share(lease)
+    local before = score_of(call('HGET', lease.key, MEMBER .. member) or '')
+    call('HSET', lease.key, MEMBER .. member, end_of(moment))
+    if before and before <= moment then
+      membership.prolong(lease, moment)
+    else
+      membership.settle(lease)
+    end
+    return not before
+  end
+  function membership.renew_all(lease, moment)
+    for _, member in ipairs(read_members(lease.key)) do
+      if not has_ended(member) then
+        call('HSET', lease.key, member.field, end_of(math.max(moment, end_of_member(member))))
+      end
+    end
+    membership.prolong(lease, moment)
+  end
+  function membership.leave(lease, test)
+    local has_left = false
+    for _, member in ipairs(read_members(lease.key)) do
+      if test(member.name) then
+        call('HDEL', lease.key, member.field)
+        has_left = true
+      end
+    end
+    return not has_left or membership.settle(lease), has_left
+  end
+end
+lib.membership = {membership=membership}
+end
+do
+local record = lib.journal.record
+local membership = lib.membership.membership
+local holds_key = lib.names.holds_key
+local holds = {}
+do
+  local LIST_TTL = 604800000 -- a week after the last use of any hold
+  local function entry(object, holder)
+    return object.id .. '\\n' .. holder
+  end
+  function holds.seen(object, holder)
+    return tonumber(call('ZSCORE', holds_key(), entry(object, holder)) or '')
+  end
+  function holds.note(object, holder, score)
+    call('ZADD', holds_key(), text(score), entry(object, holder))
+    call('PEXPIRE', holds_key(), LIST_TTL)
+  end
+  function holds.forget(object, holder)
+    call('ZREM', holds_key(), entry(object, holder))
+  end
+  function holds.lease_of(object, holder)
+    local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
+    local lease = is_live and membership.read(object, holder)
+    return lease and lease.hold and lease or nil
+  end
+  function holds.begin(object, holder)
+    local lease = membership.read(object, holder)
+    if not lease.hold then
+      membership.share(lease)
+      call('HSET', lease.key, 'hold', '1')
+      lease.hold = true
+      membership.settle(lease)
+    end
+    holds.note(object, holder, NOW)
+  end
+  function holds.let_go(lease, why)
+    call('HDEL', lease.key, 'hold')
+    lease.hold = false
+    if not membership.settle(lease) then
+      record(lease.object, 'released', lease.holder, lease.token, '', why)
+    end
+  end
+  function holds.supersede(object, holder)
+    local lease = holds.lease_of(object, holder)
+    if lease then
+      holds.let_go(lease, 'its hold was superseded')
+    end
+    holds.note(object, holder, -NOW)
+  end
+  function holds.objection(ask)
+    for _, item in ipairs(ask.items) do
+      local seen = holds.seen(item.object, ask.holder)
+      if seen and math.abs(seen) >= ask.hold and not holds.lease_of(item.object, ask.holder) then
+        return seen < 0 and 'superseded' or 'lost', item.object
+      end
+    end
+    return nil
+  end
+  function holds.lacking(ask)
+    local items = {}
+    for _, item in ipairs(ask.items) do
+      items[#items + 1] = not holds.lease_of(item.object, ask.holder) and item or nil
+    end
+    return #items > 0 and items or ask.items
+  end
+end
+lib.holds = {holds=holds}
+end
+do
+local set = lib.journal.set
+local newest = {}
+do
+  function newest.of(object)
+    if not object.newest then
+      local note = weigh({call('HGET', object.meta, 'latest')})[1]
+      local time, work, stops, holder = string.match(note or '', '^(%d+) (%S*) (%d*) (.*)$')
+      object.newest = {time = tonumber(time or '0'), work = work or '', stops = stops or '', holder = holder or ''}
+    end
+    return object.newest
+  end
+  function newest.put(object, ask, stops)
+    object.newest = {time = ask.time, work = ask.work, stops = stops, holder = ask.holder}
+    set(object, 'latest', text(ask.time) .. ' ' .. ask.work .. ' ' .. stops .. ' ' .. ask.holder)
+    object.changed = true
+  end
+  function newest.is_before(time, other)
+    return (time % 1000 == 0 and time + 999 or time) < other
+  end
+  function newest.supersedes(object, time)
+    return object.conflict and object.conflict ~= 'Skip' and (time or 0) > 0
+      and newest.is_before(time, newest.of(object).time)
+  end
+  function newest.stops(object, token)
+    return object.conflict == 'Replace' and newest.of(object).stops == token
+  end
+end
+lib.newest = {newest=newest}
 end
 do
 local copy_pod, is_uninvited = lib.guests.copy_pod, lib.guests.is_uninvited
 local record, wake = lib.journal.record, lib.journal.wake
+local read_members = lib.member_lists.read_members
 local guest_of, is_parked, lease_key, request_key, wake_key = lib.names.guest_of, lib.names.is_parked,
   lib.names.lease_key, lib.names.request_key, lib.names.wake_key
 local entry_of, object_named = lib.permits.entry_of, lib.permits.object_named
@@ -1410,14 +1648,15 @@ local function order_of(request)
 end
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid')
+    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work')
   if not r[1] then
     return nil
   end
   local request = {
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
-    look = tonumber(r[11]), moves = tonumber(r[12]),
+    look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
+    work = r[18] or '',
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -1425,6 +1664,18 @@ local function read_request(id)
     request.items[#request.items + 1] = object and {id = object, permits = tonumber(permits)}
   end
   return request
+end
+local function followers_of(id)
+  local followers = {}
+  for _, follower in ipairs(call('HGET', request_key(id), 'followed') and read_members(request_key(id)) or {}) do
+    followers[#followers + 1] = call('HGET', request_key(follower.name), 'holder') and follower or nil
+  end
+  return followers
+end
+local function wake_followers(id)
+  for _, follower in ipairs(followers_of(id)) do
+    wake(follower.name, 'look')
+  end
 end
 local function forget_waiter(object, holder)
   if call('HDEL', object.waiting, holder) == 1 then
@@ -1447,6 +1698,7 @@ local function confirm(object, holder, request)
     if guest_of(holder) then
       copy_pod(request_key(request), lease_key(object, holder))
     end
+    wake_followers(request)
     call('UNLINK', request_key(request), wake_key(request))
   end
 end
@@ -1490,7 +1742,7 @@ local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
   local is_known = request and mentions(request, object)
-  if is_known and not is_dead(object, id) and not is_uninvited(holder) then
+  if is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
     return request
   end
   skip(object, holder)
@@ -1523,9 +1775,9 @@ local function promote(object)
     end
   end
 end
-lib.requests = {confirm=confirm, forget_waiter=forget_waiter, gone_from=gone_from, invite_back=invite_back,
-  leave_queue=leave_queue, order_of=order_of, promote=promote, read_request=read_request,
-  request_of=request_of}
+lib.requests = {confirm=confirm, followers_of=followers_of, forget_waiter=forget_waiter, gone_from=gone_from,
+  invite_back=invite_back, leave_queue=leave_queue, order_of=order_of, promote=promote,
+  read_request=read_request, request_of=request_of, wake_followers=wake_followers}
 end
 do
 local namespace_of = lib.names.namespace_of
@@ -1657,9 +1909,9 @@ local function check_grants(object)
     local id = call('HGET', object.waiting, claims[i])
     local gone = id and gone_from(id, tonumber(call('HGET', request_key(id), 'told') or '') or 0)
     local request = gone and gone <= NOW and read_request(id)
-    if request then
+    if request and not request.followed then
       take_back(request)
-    elseif gone and gone < math.huge then
+    elseif gone and gone < math.huge and not request then
       object.undecided = math.min(object.undecided, gone)
       terms.offered = math.min(terms.offered > 0 and terms.offered or NOW, tonumber(claims[i + 1]) - CLAIM_WINDOW)
     end
@@ -1725,6 +1977,7 @@ do
 local next_contender = lib.contenders.next_contender
 local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
 local guest_of, namespace_of, request_key = lib.names.guest_of, lib.names.namespace_of, lib.names.request_key
+local newest = lib.newest.newest
 local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib.permits.entry_of,
   lib.permits.expect_end, lib.permits.fits, lib.permits.is_too_large, lib.permits.object_named,
   lib.permits.terms_of
@@ -1819,7 +2072,8 @@ end
 local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if not object.epoch or object.done or is_too_large(object, item.permits) then
+    if not object.epoch or object.done or is_too_large(object, item.permits)
+      or newest.supersedes(object, request.time) then
       return object
     end
     local holder = entry_of(object, request)
@@ -1881,8 +2135,8 @@ local is_parked, request_key, wake_key = lib.names.is_parked, lib.names.request_
 local entry_of, in_use, object_named, terms_of = lib.permits.entry_of, lib.permits.in_use,
   lib.permits.object_named, lib.permits.terms_of
 local mark_waiter, settle = lib.places.mark_waiter, lib.places.settle
-local leave_queue, promote, read_request = lib.requests.leave_queue, lib.requests.promote,
-  lib.requests.read_request
+local leave_queue, promote, read_request, wake_followers = lib.requests.leave_queue, lib.requests.promote,
+  lib.requests.read_request, lib.requests.wake_followers
 local shares = lib.shares.shares
 local function count_wait(object, request)
   local terms = terms_of(object)
@@ -1894,11 +2148,11 @@ local function count_wait(object, request)
 end
 local function admit(request)
   local mine, parked = request.id == CALLER, is_parked(request.id)
-  local tokens, grants, counts_start = {}, {}, false
+  local tokens, grants, must_ask = {}, {}, false
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
     local ttl = ttl_for(request, object)
-    counts_start = counts_start or object.window
+    must_ask = must_ask or object.window or object.conflict == 'Replace'
     leave_queue(object, entry_of(object, request), not mine)
     if #request.items > 1 then
       key_lists.unwant(object, request.id)
@@ -1915,11 +2169,14 @@ local function admit(request)
       note_offer(object, request)
     end
   end
+  if request.followed then
+    wake_followers(request.id)
+  end
   if mine then
     call('UNLINK', request_key(request.id), wake_key(request.id))
     CALLER_TOKENS = tokens
-  elseif counts_start then
-    wake(request.id, 'look') -- a start counts from the call that confirms it
+  elseif must_ask then
+    wake(request.id, 'look') -- a start counts from the call that confirms it, and a holder may be replaced before
   else
     wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))
   end
@@ -2134,12 +2391,14 @@ do
     if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
       return false
     end
-    local former, shared = lifecycle.former_epoch(object), call('HGET', object.meta, 'shared')
+    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, 'shared', 'latest')
     call('UNLINK', object.meta)
     call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
       unpack(object.window and {'window', text(object.window)} or {}))
-    if shared then
-      call('HSET', object.meta, 'shared', '1')
+    for i, field in ipairs({'shared', 'latest'}) do
+      if kept[i] then
+        call('HSET', object.meta, field, kept[i])
+      end
     end
     for _, part in ipairs({object.meta, object.leases, object.weights}) do
       call('PEXPIRE', part, MEMORY_TTL)
@@ -2163,8 +2422,8 @@ do
     else
       lifecycle.drop_leases(object)
       call('UNLINK', object.leases, object.weights)
-      call('HDEL', object.meta, 'former')
-      object.count, object.ends, object.extra = 0, false, 0
+      call('HDEL', object.meta, 'former', 'latest')
+      object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
     end
     object.epoch = next_epoch(object)
     object.token = math.max(object.token, tonumber(recall(object, 'last-token') or '0'))
@@ -2250,6 +2509,13 @@ do
         and members(object.queue, kept, BATCH) or {}
     until #holders == 0
   end
+  function lifecycle.read_spec()
+    return {
+      labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
+      bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7), window = lifecycle.optional(8, 'window'),
+      cap = lifecycle.optional(9, 'cap'), conflict = ARGV[10] ~= '' and ARGV[10] or nil,
+    }
+  end
   function lifecycle.optional(i, name)
     local number = whole(i, name, 0)
     return number > 0 and text(number) or nil
@@ -2267,14 +2533,17 @@ do
     if object.cap and not spec.cap then
       call('HDEL', object.meta, 'cap', 'several')
     end
+    if object.conflict and not spec.conflict then
+      call('HDEL', object.meta, 'conflict', 'latest')
+    end
     if (not object.cap) ~= (not spec.cap) then
       shares.forget(object)
     end
     object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
-    object.cap = tonumber(spec.cap or '')
+    object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
     eject_all(object)
   end
-  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap'}
+  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap', 'conflict'}
   lifecycle.update = lifecycle.write_spec
   function lifecycle.create(object, spec)
     lifecycle.begin_epoch(object)
@@ -2291,11 +2560,23 @@ lib.permit_lifecycle = {lifecycle=lifecycle, object_for=object_for}
 end
 do
 local HISTORY_LENGTH, announce_at = lib.journal.HISTORY_LENGTH, lib.journal.announce_at
+local member_name = lib.member_lists.member_name
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
-local function note_pod(twin, pod, uid, node)
+local HARMLESS = {client = true, time = true, work = true}
+local function client_in(args)
+  local client = ''
+  for i = 10, #args, 2 do
+    if not HARMLESS[args[i]] or not args[i + 1] or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
+      return nil
+    end
+    client = args[i] == 'client' and args[i + 1] or client
+  end
+  return client
+end
+local function note_member(twin, pod, uid, node, client)
   local fields = {}
-  for field, value in pairs({pod = pod, uid = uid, node = node}) do
+  for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
     if value ~= '' then
       fields[#fields + 1], fields[#fields + 2] = field, value
     end
@@ -2304,14 +2585,16 @@ local function note_pod(twin, pod, uid, node)
 end
 local function acquire_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  local id, holder, asked = args[1], args[2], args[5]
-  if not prefix or kind == 'lease' or #args ~= 9 or args[9] ~= '1' or args[4] ~= '0'
+  local id, holder, asked, client = args[1], args[2], args[5], client_in(args)
+  if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '0'
     or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
     return nil
   end
-  local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap')
+  local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap',
+    'conflict')
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or call('HLEN', prefix .. 'request:' .. id) > 0 then
+  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11]
+    or call('HLEN', prefix .. 'request:' .. id) > 0 then
     return nil
   end
   NOW, NOW_US = read_clock()
@@ -2328,8 +2611,8 @@ local function acquire_shortcut(meta, args)
   end
   local twin, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
   call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
-  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' then
-    note_pod(twin, args[6], args[7], args[8])
+  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
+    note_member(twin, args[6], args[7], args[8], client)
   end
   call('PEXPIREAT', twin, ends)
   call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
@@ -2341,7 +2624,7 @@ local function acquire_shortcut(meta, args)
 end
 local function release_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  if not prefix or #args ~= 5 then
+  if not prefix or #args < 5 then
     return nil
   end
   local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap')
@@ -2355,8 +2638,9 @@ local function release_shortcut(meta, args)
   end
   NOW, NOW_US = read_clock()
   local twin = meta .. ':lease:' .. holder
-  local t = call('HMGET', twin, 'token', 'claim')
-  if calm <= NOW or not t[1] or t[2] or (token ~= t[1] and token ~= '')
+  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client')
+  if calm <= NOW or not t[1] or t[2] or t[3] or (token ~= t[1] and token ~= '')
+    or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
     or call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
   end
@@ -2376,34 +2660,44 @@ do
 local finish = lib.finish.finish
 local announce, record = lib.journal.announce, lib.journal.record
 local USES = lib.keys.USES
-local is_parked, lease_key, request_key, wake_key = lib.names.is_parked, lib.names.lease_key,
-  lib.names.request_key, lib.names.wake_key
+local membership = lib.membership.membership
+local is_parked, request_key, wake_key = lib.names.is_parked, lib.names.request_key, lib.names.wake_key
 local object_for = lib.permit_lifecycle.object_for
 local conclude, return_lease = lib.permits.conclude, lib.permits.return_lease
 local forget_waiter = lib.requests.forget_waiter
 local recall, remember = lib.retries.recall, lib.retries.remember
 local release_shortcut = lib.shortcuts.release_shortcut
-local function free(object, request, holder, token, event, detail)
-  local twin = call('HMGET', lease_key(object, holder), 'token', 'claim', 'request')
-  if (token ~= '' and token ~= twin[1]) or not return_lease(object, holder) then
-    return nil
+local function leave(lease, member)
+  if lease.member then
+    return member ~= lease.member and not lease.claimed
   end
-  if twin[2] and not call('ZSCORE', object.queue, holder) then
+  return (membership.leave(lease, function(name) return name == member end))
+end
+local function free(object, request, holder, token, event, detail, member)
+  local lease = membership.read(object, holder) or {token = '', member = member}
+  if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
+    return nil
+  elseif member and leave(lease, member) then
+    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
+  else
+    return_lease(object, holder)
+  end
+  if lease.claimed and not call('ZSCORE', object.queue, holder) then
     forget_waiter(object, holder)
-    if token ~= '' or is_parked(twin[3]) then
-      call('UNLINK', request_key(twin[3]), wake_key(twin[3]))
+    if token ~= '' or is_parked(lease.request) then
+      call('UNLINK', request_key(lease.request), wake_key(lease.request))
     end
   end
   remember(object, request, 'released')
-  record(object, event, holder, twin[1] or '', '', detail)
+  record(object, event, holder, lease.token, '', detail)
   return 'released'
 end
-local function explain(object, request, holder)
+local function explain(object, request, holder, member)
   local expired = object.epoch and recall(object, 'expired/' .. holder) == object.epoch
     and not call('ZSCORE', object.leases, holder)
   local code = expired and 'expired' or object.epoch and 'not-held' or 'absent'
   remember(object, request, code)
-  remember(object, 'released/' .. holder, text(NOW))
+  remember(object, 'released/' .. holder .. (member and '\\n' .. member or ''), text(NOW))
   return code
 end
 operation('permit_release', FREES, function()
@@ -2412,8 +2706,8 @@ operation('permit_release', FREES, function()
   if object.window then
     return {'counted', -1} -- a start is not held, and stays one
   end
-  local code = recall(object, request) or free(object, request, holder, token, event, detail)
-    or explain(object, request, holder)
+  local code = recall(object, request) or free(object, request, holder, token, event, detail, ARGV[6])
+    or explain(object, request, holder, ARGV[6])
   if object.waiters > 0 then
     finish()
     return {code, object.moment and until_moment(object.moment) or -1}
@@ -2431,42 +2725,57 @@ local keep_spare = lib.grace.keep_spare
 local announce = lib.journal.announce
 local USES = lib.keys.USES
 local moment_after, set_expiry = lib.leases.moment_after, lib.leases.set_expiry
-local lease_key = lib.names.lease_key
+local membership = lib.membership.membership
 local object_for = lib.permit_lifecycle.object_for
 local STARTED, conclude = lib.permits.STARTED, lib.permits.conclude
 local confirm = lib.requests.confirm
-local function renew(object, holder, token, asked)
+local function renew_alone(lease, member, ttl, moment)
+  local object, holder = lease.object, lease.holder
+  set_expiry(object, holder, moment)
+  if ttl ~= lease.ttl then
+    call('HSET', lease.key, 'ttl', text(ttl))
+  end
+  if lease.claimed then
+    confirm(object, holder, lease.request)
+    if member and member ~= lease.member then -- functions of earlier releases grant without the client
+      call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
+    end
+  end
+  if lease.uid then
+    keep_spare(object, holder, moment)
+  end
+end
+local function renew(object, holder, token, asked, member)
   local held = call('ZSCORE', object.leases, holder)
   if not held then
     return {object.epoch and 'lost' or 'absent', -1, '', 0, 0}
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'ttl', 'permits', 'claim', 'request', 'uid',
-    'guestuid')
-  if not t[1] or score_of(held) <= NOW or ((t[4] or token ~= '') and token ~= t[1]) then
-    return {'lost', -1, t[1] or '', 0, 0}
+  local lease = membership.read(object, holder)
+  if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
+    or member and membership.is_crowded(lease, member) then
+    return {'lost', -1, lease and lease.token or '', 0, 0}
   end
-  local ttl = asked < 0 and tonumber(t[2]) or asked
+  local ttl = asked < 0 and lease.ttl or asked
   local moment = moment_after(ttl)
-  set_expiry(object, holder, moment)
-  if text(ttl) ~= t[2] then
-    call('HSET', lease_key(object, holder), 'ttl', text(ttl))
-  end
-  if t[4] then
-    confirm(object, holder, t[5])
+  if lease.member and (lease.claimed or not member or member == lease.member) then
+    renew_alone(lease, member, ttl, moment)
+  elseif member then
+    membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
   else
+    membership.renew_all(lease, moment)
+  end
+  if not lease.claimed then
     call('HINCRBY', object.meta, 'renewals', 1)
   end
-  if t[6] or t[7] then
-    keep_spare(object, holder, moment)
-  end
-  return {'renewed', -1, t[1], until_moment(moment), tonumber(t[3])}, t[4] and moment >= object.expiry_before
+  return {'renewed', -1, lease.token, until_moment(moment), lease.permits},
+    lease.claimed and moment >= object.expiry_before
 end
 operation('permit_renew', FREES, function()
   local ttl, object = whole(3, 'ttl', -1), object_for(USES)
   if object.window then
     return {'renewed', -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
-  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl)
+  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4])
   if is_plain and object.expiry_before > NOW then -- a confirmation: nothing has become free, and no end is earlier
     conclude(object)
     announce(object)
@@ -2477,68 +2786,76 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local finish = lib.finish.finish
-local record = lib.journal.record
-local key_lists = lib.key_lists.key_lists
-local lease_key, request_key, wake_key = lib.names.lease_key, lib.names.request_key, lib.names.wake_key
-local check_count, entry_of, object_named, object_of_key, return_lease = lib.permits.check_count,
-  lib.permits.entry_of, lib.permits.object_named, lib.permits.object_of_key, lib.permits.return_lease
-local leave_queue = lib.requests.leave_queue
-local function withdraw(object, request, caller, reason)
-  local holder = entry_of(object, {id = request, holder = caller})
-  local held = call('ZSCORE', object.leases, holder)
-  if held and call('HGET', lease_key(object, holder), 'request') == request then
-    return_lease(object, holder)
-    record(object, 'returned', caller, '', '', reason)
-  end
-  if call('HGET', object.waiting, holder) == request then
-    leave_queue(object, holder)
-    record(object, reason, caller, '', '', '')
-    if reason == 'timeout' and object.epoch then
-      call('HINCRBY', object.meta, 'timeouts', 1)
-    end
-  end
-end
-operation('permit_cancel', FREES, function()
-  local request, holder, reason = ARGV[1], ARGV[2], ARGV[3]
-  check_count(#ARGV - 2)
-  object_of_key()
-  for i = 4, #ARGV do
-    object_named(ARGV[i])
-  end
-  for _, object in ipairs(OBJECTS) do
-    withdraw(object, request, holder, reason)
-    key_lists.unwant(object, request)
-  end
-  call('UNLINK', request_key(request), wake_key(request))
-  call('HSET', request_key(request), 'cancelled', reason)
-  call('PEXPIRE', request_key(request), MEMORY_TTL)
-  finish()
-  return {'cancelled', -1}
-end)
-end
-do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
-local read_pod = lib.guests.read_pod
 local record = lib.journal.record
-local lease_key = lib.names.lease_key
+local membership = lib.membership.membership
 local object_of_key, return_lease = lib.permits.object_of_key, lib.permits.return_lease
 local forget_waiter = lib.requests.forget_waiter
+local function remove_pod(lease, uid)
+  if lease.member then
+    local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
+    return not has_ended, has_ended
+  end
+  return membership.leave(lease, function(name) return uid ~= '' and string.match(name, '^%S*') == uid end)
+end
 operation('permit_reclaim', FREES, function()
   local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
   local object = object_of_key()
-  local current = call('HGET', lease_key(object, holder), 'token')
-  local _, owner = read_pod(lease_key(object, holder))
-  local code = 'not-held'
-  if not object.window and current == token and (owner or '') == uid and return_lease(object, holder) then
-    record(object, 'reclaimed', holder, token, '', uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended')
+  local lease, lives_on, has_left = membership.read(object, holder), true, false
+  if not object.window and lease and lease.token == token then
+    lives_on, has_left = remove_pod(lease, uid)
+  end
+  if has_left then
+    local why = uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended'
+    if lives_on then
+      record(object, 'left', holder, token, '', why)
+    else
+      record(object, 'reclaimed', holder, token, '', why)
+    end
     if not call('ZSCORE', object.queue, holder) then
       forget_waiter(object, holder)
     end
-    code = 'released'
   end
   finish()
-  return {code, until_moment(next_moment(object))}
+  return {has_left and 'released' or 'not-held', until_moment(next_moment(object))}
+end)
+end
+do
+local finish = lib.finish.finish
+local holds = lib.holds.holds
+local USES = lib.keys.USES
+local moment_after = lib.leases.moment_after
+local membership = lib.membership.membership
+local object_for = lib.permit_lifecycle.object_for
+local function keep(object, holder, lease, seen)
+  if lease then
+    membership.prolong(lease, moment_after(lease.ttl))
+    holds.note(object, holder, NOW)
+    return 'renewed', NOW
+  elseif seen == 0 then
+    return 'absent', 0
+  end
+  holds.note(object, holder, seen)
+  return seen < 0 and 'superseded' or 'lost', seen
+end
+operation('permit_hold', FREES, function()
+  local holder, action, known = ARGV[1], ARGV[2], whole(3, 'seen', -2 ^ 53)
+  local object = object_for(USES)
+  local lease, seen = holds.lease_of(object, holder), holds.seen(object, holder) or known
+  local code = 'unchanged'
+  if action == 'keep' then
+    code, seen = keep(object, holder, lease, seen)
+  elseif seen == known then
+    code = 'released'
+    if lease then
+      holds.let_go(lease, action == 'end' and 'its hold has ended' or 'its hold was given up')
+    end
+    if action == 'end' then
+      holds.forget(object, holder)
+    end
+  end
+  finish()
+  return {code, -1, text(seen), lease and lease.ttl or 0}
 end)
 end
 do
@@ -2561,10 +2878,11 @@ do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local read_fields = lib.journal.read_fields
 local append_listeners, listening = lib.listeners.append_listeners, lib.listeners.listening
+local membership = lib.membership.membership
 local lease_key = lib.names.lease_key
 local object_for = lib.permit_lifecycle.object_for
 local in_use = lib.permits.in_use
-local request_of = lib.requests.request_of
+local followers_of, request_of = lib.requests.followers_of, lib.requests.request_of
 local shares = lib.shares.shares
 local NAMESPACES = 100
 local function append(reply, values)
@@ -2577,13 +2895,21 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim', 'guestpod', 'guestuid'))
-    t[5], t[6] = t[9] or t[5], t[10] or t[6]
+      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid'))
+    t[5], t[6] = t[12] or t[5], t[13] or t[6]
+    t[11] = t[11] and table.concat(membership.list(lease_key(object, rows[i])), '\\n')
     append(reply, {rows[i], rows[i + 1]})
-    for field = 1, 8 do
+    for field = 1, 11 do
       reply[#reply + 1] = t[field] or ''
     end
   end
+end
+local function followers_text(request)
+  local names = {}
+  for i, follower in ipairs(request.followed and may_go_on() and followers_of(request.id) or {}) do
+    names[i] = follower.value
+  end
+  return table.concat(names, '\\n')
 end
 local function waiters_of(object, limit)
   local list = {}
@@ -2592,7 +2918,7 @@ local function waiters_of(object, limit)
     for _, item in ipairs(request and request.items or {}) do
       if item.id == object.id then
         append(list, {request.holder, request.id, text(item.permits), text(request.priority), text(request.since),
-          request.pod})
+          request.pod, followers_text(request)})
       end
     end
   end
@@ -2640,7 +2966,7 @@ operation('permit_read', FREES, function()
   }
   append(reply, fields)
   append_holders(reply, object, object.window and 0 or holders_limit)
-  reply[#reply + 1] = #waiters / 6
+  reply[#reply + 1] = #waiters / 7
   append(reply, waiters)
   append_namespaces(reply, object)
   local is_once = string.sub(object.id, 1, 5) == 'once/'
@@ -2709,11 +3035,13 @@ end)
 end
 do
 local has_contender = lib.contenders.has_contender
-local is_uninvited, pod_fields, read_pod = lib.guests.is_uninvited, lib.guests.pod_fields, lib.guests.read_pod
-local record = lib.journal.record
+local is_uninvited, pod_fields = lib.guests.is_uninvited, lib.guests.pod_fields
+local record, wake = lib.journal.record, lib.journal.wake
 local moment_for, set_expiry, set_permits, ttl_for = lib.leases.moment_for, lib.leases.set_expiry,
   lib.leases.set_permits, lib.leases.ttl_for
-local alive_key, is_parked, lease_key = lib.names.alive_key, lib.names.is_parked, lib.names.lease_key
+local membership = lib.membership.membership
+local alive_key, is_parked, request_key = lib.names.alive_key, lib.names.is_parked, lib.names.request_key
+local newest = lib.newest.newest
 local end_lease, entry_of, fits, is_too_large = lib.permits.end_lease, lib.permits.entry_of, lib.permits.fits,
   lib.permits.is_too_large
 local confirm = lib.requests.confirm
@@ -2735,10 +3063,9 @@ local function lease_of(ask, item)
   if not ends then
     return nil
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'permits', 'claim', 'request')
-  if t[1] and score_of(ends) > NOW then
-    local pod, uid = read_pod(lease_key(object, holder))
-    return {token = t[1], permits = tonumber(t[2]), claimed = t[3], request = t[4], pod = pod, uid = uid}
+  local lease = score_of(ends) > NOW and membership.read(object, holder)
+  if lease then
+    return lease
   end
   end_lease(object, holder, ends)
   return nil
@@ -2747,9 +3074,23 @@ local function is_of_predecessor(ask, lease)
   return lease and lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
     and call('PTTL', alive_key(lease.uid)) > 0
 end
+local function is_alone(ask, lease)
+  local is_successor = lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
+  return lease.member and (lease.member == ask.member or is_successor
+    or lease.claimed and (lease.request == ask.id or is_parked(lease.request)))
+end
+local function growth(ask, item)
+  local more = item.permits - item.lease.permits
+  local is_covered = more < 0 and not is_alone(ask, item.lease) and (ask.hold or not is_fixed(item.object))
+  return is_covered and 0 or more
+end
 local function objection(ask, item)
-  local object, more = item.object, item.permits - item.lease.permits
-  if more ~= 0 and is_fixed(object) then
+  local object, more = item.object, growth(ask, item)
+  if newest.stops(object, item.lease.token) then
+    return 'superseded'
+  elseif membership.is_crowded(item.lease, ask.member) then
+    return 'crowded'
+  elseif more ~= 0 and is_fixed(object) then
     return 'fixed'
   elseif more > 0 and is_uninvited(ask.holder) then
     return 'uninvited'
@@ -2760,31 +3101,42 @@ local function objection(ask, item)
   end
   return nil
 end
-local function keep_one(ask, item)
-  local object, lease = item.object, item.lease
-  item.token = lease.token
-  if is_parked(ask.id) then
-    return -- the pod itself continues the lease, once it runs
-  end
-  local holder = entry_of(object, ask)
-  local twin = lease_key(object, holder)
-  set_expiry(object, holder, moment_for(ask, object))
-  call('HSET', twin, 'ttl', text(ttl_for(ask, object)))
-  if lease.claimed then
-    confirm(object, holder, call('HGET', object.waiting, holder))
-  end
+local function take_over(ask, lease, moment)
+  set_expiry(lease.object, lease.holder, moment)
   if ask.uid ~= '' then -- this may be a later pod of the same name; the lease must not end with the earlier one
     local pod, uid = pod_fields(ask.holder)
-    call('HSET', twin, pod, ask.pod, uid, ask.uid, 'node', ask.node)
+    call('HSET', lease.key, pod, ask.pod, uid, ask.uid, 'node', ask.node)
+  elseif lease.member ~= ask.member then
+    call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
+  end
+  if ask.client ~= (lease.client or '') then
+    call('HSET', lease.key, 'client', ask.client)
   end
   if lease.request ~= ask.id then
-    call('HSET', twin, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
+    call('HSET', lease.key, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
   end
-  if item.permits ~= lease.permits then
-    set_permits(object, holder, item.permits, lease.permits)
-    call('HSET', twin, 'permits', text(item.permits))
+end
+local function keep_one(ask, item)
+  local object, lease, more = item.object, item.lease, growth(ask, item)
+  local waiter = lease.claimed and call('HGET', object.waiting, lease.holder)
+  lease.ttl = ttl_for(ask, object)
+  if lease.claimed then
+    confirm(object, lease.holder, waiter)
+  end
+  if waiter and waiter ~= ask.id then
+    wake(waiter, 'look') -- its grant may have been among the messages that are gone now
+  end
+  if more ~= 0 then
+    set_permits(object, lease.holder, item.permits, lease.permits)
+    call('HSET', lease.key, 'permits', text(item.permits))
     record(object, 'resized', ask.holder, lease.token, text(item.permits), '')
   end
+  if is_alone(ask, lease) then
+    take_over(ask, lease, moment_for(ask, object))
+  elseif membership.renew(lease, ask.member, moment_for(ask, object)) then
+    record(object, 'joined', ask.holder, lease.token, '', ask.pod)
+  end
+  call('HSET', lease.key, 'ttl', text(lease.ttl))
 end
 local function keep_all(ask)
   for _, item in ipairs(ask.items) do
@@ -2794,7 +3146,13 @@ local function keep_all(ask)
     end
   end
   for _, item in ipairs(ask.items) do
-    keep_one(ask, item)
+    item.token = item.lease.token
+    if not is_parked(ask.id) then -- the pod itself continues the lease, once it runs
+      keep_one(ask, item)
+    end
+  end
+  if is_parked(ask.id) and not first_item(ask, function(item) return item.lease.request == ask.id end) then
+    call('UNLINK', request_key(ask.id)) -- it has followed another request
   end
   return 'granted'
 end
@@ -2805,24 +3163,71 @@ do
 local pod_fields = lib.guests.pod_fields
 local note_awaited, record, wake = lib.journal.note_awaited, lib.journal.record, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
+local MEMBER, is_crowded = lib.member_lists.MEMBER, lib.member_lists.is_crowded
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib.names.is_parked, lib.names.lease_key,
   lib.names.request_key, lib.names.sequence_key, lib.names.wake_key
 local entry_of, object_named, terms_of = lib.permits.entry_of, lib.permits.object_named, lib.permits.terms_of
-local enter_queue, is_placed, places_for = lib.places.enter_queue, lib.places.is_placed, lib.places.places_for
-local leave_queue, read_request = lib.requests.leave_queue, lib.requests.read_request
+local enter_queue, is_placed, places_for, stands_in = lib.places.enter_queue, lib.places.is_placed,
+  lib.places.places_for, lib.places.stands_in
+local followers_of, leave_queue, read_request, wake_followers = lib.requests.followers_of,
+  lib.requests.leave_queue, lib.requests.read_request, lib.requests.wake_followers
+local function leave_queues(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    local holder = entry_of(object, request)
+    if call('HGET', object.waiting, holder) == request.id then
+      leave_queue(object, holder)
+    end
+    key_lists.unwant(object, request.id)
+  end
+end
 local function take_place(ask, object, rival)
   local old = read_request(rival)
-  for _, item in ipairs(old.items) do
-    local other = object_named(item.id)
-    local holder = entry_of(other, old)
-    if call('HGET', other.waiting, holder) == rival then
-      leave_queue(other, holder)
-    end
-    key_lists.unwant(other, rival)
-  end
+  leave_queues(old)
+  wake_followers(rival)
   call('UNLINK', request_key(rival), wake_key(rival))
   ask.seq, ask.since, ask.aged = old.seq, old.since, old.aged
   record(object, 'replaced', ask.holder, '', '', '')
+end
+local function asks_the_same(ask, request)
+  local permits = {}
+  for _, item in ipairs(request.items) do
+    permits[item.id] = item.permits
+  end
+  for _, item in ipairs(ask.items) do
+    if permits[item.id] ~= item.permits then
+      return false
+    end
+  end
+  return #ask.items == #request.items
+end
+local function drop_outdated(ask)
+  local known = ask.is_known and read_request(ask.id)
+  if known and not asks_the_same(ask, known) then
+    take_place(ask, ask.items[1].object, ask.id)
+  end
+end
+local function leader_of(ask)
+  for _, item in ipairs(ask.items) do
+    local id = string.sub(item.id, 1, 5) ~= 'once/' and call('HGET', item.object.waiting, entry_of(item.object, ask))
+    local leader = id and id ~= ask.id and id ~= 'pod/' .. ask.uid and read_request(id)
+    if leader and asks_the_same(ask, leader) then
+      return leader, item.object
+    end
+  end
+  return nil
+end
+local function pass_place(id)
+  local followers = followers_of(id)
+  local request, heir = followers[1] and read_request(id), followers[1] and read_request(followers[1].name)
+  for _, item in ipairs(request and heir and request.items or {}) do
+    local object = object_named(item.id)
+    if stands_in(object, request) and call('ZSCORE', object.queue, request.holder) then
+      leave_queue(object, request.holder)
+      enter_queue(object, heir, item.permits)
+    end
+  end
+  wake_followers(id)
 end
 local function use_reservation(ask)
   local parked = 'pod/' .. ask.uid
@@ -2859,6 +3264,13 @@ local function challenge(ask, object, rival)
   take_place(ask, object, rival)
   return nil, -1
 end
+local function optional_fields(ask)
+  local fields = ask.time and {'time', text(ask.time), 'work', ask.work} or {}
+  if ask.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+  end
+  return fields
+end
 local function keep_request(ask)
   local key = request_key(ask.id)
   local known = read_request(ask.id)
@@ -2878,7 +3290,7 @@ local function keep_request(ask)
     local pod, uid = pod_fields(ask.holder)
     call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
       'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
-      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node)
+      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, unpack(optional_fields(ask)))
     known = ask
   else
     local probe = call('HGET', key, 'probe')
@@ -2891,6 +3303,21 @@ local function keep_request(ask)
   call('PEXPIRE', key, ttl)
   call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
   return known
+end
+local function follow(ask, leader, object)
+  local key = request_key(leader.id)
+  if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
+    take_place(ask, object, leader.id)
+    return nil
+  elseif is_crowded(key, ask.id, function(follower) return not read_request(follower.name) end) then
+    return 'crowded'
+  end
+  ask.seq, ask.since, ask.aged = leader.seq, leader.since, leader.aged
+  keep_request(ask)
+  if call('HSET', key, 'followed', '1', MEMBER .. ask.id, ask.member) > 0 then
+    record(object, 'joined', ask.holder, '', '', ask.pod)
+  end
+  return is_parked(ask.id) and 'probing' or 'queued'
 end
 local function await_creation(object)
   for _, key in ipairs({object.queue, object.ageing, object.waiting}) do
@@ -2921,35 +3348,137 @@ local function join_queues(ask, request)
     key_lists.want(item.object, ask.id)
   end
 end
-lib.enqueue = {await_creation=await_creation, challenge=challenge, join_queues=join_queues,
-  keep_request=keep_request, use_reservation=use_reservation}
+lib.enqueue = {await_creation=await_creation, challenge=challenge, drop_outdated=drop_outdated, follow=follow,
+  join_queues=join_queues, keep_request=keep_request, leader_of=leader_of, leave_queues=leave_queues,
+  pass_place=pass_place, use_reservation=use_reservation}
+end
+do
+local leader_of, leave_queues = lib.enqueue.leader_of, lib.enqueue.leave_queues
+local holds = lib.holds.holds
+local record, wake = lib.journal.record, lib.journal.wake
+local membership = lib.membership.membership
+local newest = lib.newest.newest
+local in_use = lib.permits.in_use
+local read_request, wake_followers = lib.requests.read_request, lib.requests.wake_followers
+local memory_key, recall = lib.retries.memory_key, lib.retries.recall
+local conflicts = {}
+do
+  local POD_MEMORY = 86400000
+  local function mutexes_of(ask)
+    local objects = {}
+    for _, item in ipairs(ask.items) do
+      objects[#objects + 1] = item.object.conflict and item.object.epoch and item.object or nil
+    end
+    return objects
+  end
+  local function time_of_request(ask, objects)
+    local time = NOW
+    for _, object in ipairs(objects) do
+      time = math.max(time, newest.of(object).time + 1)
+    end
+    time = time % 1000 == 0 and time + 1 or time
+    if ask.work ~= '' then
+      time = tonumber(recall(objects[1], 'asked/' .. ask.work) or '') or time
+      call('SET', memory_key(objects[1], 'asked/' .. ask.work), text(time), 'PX', POD_MEMORY)
+    end
+    return time
+  end
+  local function is_skipped(object, ask)
+    return object.conflict == 'Skip' and in_use(object) > 0 and (ask.work == '' or ask.work ~= newest.of(object).work)
+  end
+  function conflicts.judge(ask)
+    local objects = mutexes_of(ask)
+    if #objects == 0 then
+      return nil
+    end
+    local leader = leader_of(ask)
+    local known = leader or ask.is_known and read_request(ask.id)
+    ask.time = known and (known.time or known.since) or ask.time or time_of_request(ask, objects)
+    ask.work = known and known.work or ask.work
+    for _, object in ipairs(objects) do
+      if newest.supersedes(object, ask.time) or not leader and is_skipped(object, ask) then
+        return object
+      end
+    end
+    return nil
+  end
+  function conflicts.lose(ask, object)
+    local winner = object.conflict == 'Skip' and members(object.leases, 0, 1)[1] or newest.of(object).holder
+    if ask.hold then
+      holds.supersede(object, ask.holder)
+    end
+    record(object, 'superseded', ask.holder, '', '', winner)
+    return winner
+  end
+  local function dismiss_older(object)
+    for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
+      local id = may_go_on() and call('HGET', object.waiting, holder)
+      local request = id and read_request(id)
+      if request and newest.supersedes(object, request.time) then
+        leave_queues(request)
+        wake(id, 'look')
+        wake_followers(id)
+      end
+    end
+  end
+  local function stop_holder(object, ask)
+    local holder = members(object.leases, 0, 1)[1]
+    local lease = holder and membership.read(object, holder)
+    if lease and lease.token ~= newest.of(object).stops then
+      record(object, 'superseded', holder, lease.token, '', ask.holder)
+      if lease.hold then
+        holds.supersede(object, holder)
+      end
+    end
+    return lease and lease.token
+  end
+  function conflicts.win(ask)
+    for _, object in ipairs(mutexes_of(ask)) do
+      local before = newest.of(object)
+      if object.conflict == 'Skip' and in_use(object) == 0 then
+        newest.put(object, ask, '')
+      elseif object.conflict ~= 'Skip' and ask.time > before.time then
+        local replaces = object.conflict == 'Replace' and newest.is_before(before.time, ask.time)
+        newest.put(object, ask, replaces and stop_holder(object, ask) or before.stops)
+        dismiss_older(object)
+      end
+    end
+  end
+end
+lib.conflicts = {conflicts=conflicts}
 end
 do
 local stand_guard = lib.claims.stand_guard
+local conflicts = lib.conflicts.conflicts
 local BACKFILL_SCAN, has_contender = lib.contenders.BACKFILL_SCAN, lib.contenders.has_contender
-local challenge, join_queues, keep_request, use_reservation = lib.enqueue.challenge, lib.enqueue.join_queues,
-  lib.enqueue.keep_request, lib.enqueue.use_reservation
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation =
+  lib.enqueue.challenge, lib.enqueue.drop_outdated, lib.enqueue.follow, lib.enqueue.join_queues,
+  lib.enqueue.keep_request, lib.enqueue.leader_of, lib.enqueue.use_reservation
 local finish, look_again, note_look = lib.finish.finish, lib.finish.look_again, lib.finish.note_look
 local is_uninvited = lib.guests.is_uninvited
 local first_item, is_of_predecessor, keep_all, lease_of = lib.holding.first_item,
   lib.holding.is_of_predecessor, lib.holding.keep_all, lib.holding.lease_of
+local holds = lib.holds.holds
 local announce, record = lib.journal.announce, lib.journal.record
 local key_lists = lib.key_lists.key_lists
 local MAKES, keys = lib.keys.MAKES, lib.keys.keys
-local add_lease, describe_lease, grant, is_cancelled, moment_for = lib.leases.add_lease,
-  lib.leases.describe_lease, lib.leases.grant, lib.leases.is_cancelled, lib.leases.moment_for
-local is_parked, namespace_of = lib.names.is_parked, lib.names.namespace_of
+local add_lease, describe_lease, grant, moment_for = lib.leases.add_lease, lib.leases.describe_lease,
+  lib.leases.grant, lib.leases.moment_for
+local member_name = lib.member_lists.member_name
+local is_parked, namespace_of, request_key = lib.names.is_parked, lib.names.namespace_of,
+  lib.names.request_key
 local lifecycle = lib.permit_lifecycle.lifecycle
 local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named =
   lib.permits.STARTED, lib.permits.check_count, lib.permits.conclude, lib.permits.entry_of, lib.permits.fits,
   lib.permits.head_of, lib.permits.in_use, lib.permits.is_too_large, lib.permits.object_named
 local object_of_key, return_lease = lib.permits.object_of_key, lib.permits.return_lease
 local stands_in = lib.places.stands_in
-local forget_waiter, leave_queue, read_request = lib.requests.forget_waiter, lib.requests.leave_queue,
-  lib.requests.read_request
+local forget_waiter, leave_queue, read_request, wake_followers = lib.requests.forget_waiter,
+  lib.requests.leave_queue, lib.requests.read_request, lib.requests.wake_followers
 local shares = lib.shares.shares
 local acquire_shortcut = lib.shortcuts.acquire_shortcut
 local serve = lib.turns.serve
+local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to stop
 local function open_items(asked)
   for i, item in ipairs(asked.items) do
     if OBJECTS[item.id] then
@@ -2960,16 +3489,28 @@ local function open_items(asked)
     item.id = item.object.id
   end
 end
+local function read_pairs(asked)
+  for i = 11, #ARGV, 2 do
+    local name = ARGV[i - 1]
+    if name == 'time' or name == 'hold' then
+      asked[name] = whole(i, name, 0)
+    elseif name == 'client' or name == 'work' then
+      asked[name] = ARGV[i]
+    else
+      asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
+    end
+  end
+  check_count(#asked.items)
+end
 local function read_arguments()
-  check_count((#ARGV - 7) / 2)
   local asked = {
     id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
     priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
-    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], items = {{permits = whole(9, 'permits', 1)}},
+    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], items = {{permits = whole(9, 'permits', 1)}}, client = '', work = '',
   }
-  for i = 11, #ARGV, 2 do
-    asked.items[#asked.items + 1] = {id = ARGV[i - 1], permits = whole(i, 'permits', 1)}
-  end
+  read_pairs(asked)
+  asked.member = member_name(asked.pod, asked.uid, asked.node, asked.client)
+  asked.is_cancelled, asked.is_known = unpack(call('HMGET', request_key(asked.id), 'cancelled', 'holder'))
   if #asked.items == 1 then
     open_items(asked)
   else
@@ -2992,7 +3533,8 @@ end
 local function grant_at_once(asked)
   local permits, object = asked.items[1].permits, asked.items[1].object
   if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
-    or is_parked(asked.id) or is_cancelled(asked.id) or is_uninvited(asked.holder) then
+    or is_parked(asked.id) or asked.is_cancelled or asked.is_known or asked.hold or object.conflict
+    or is_uninvited(asked.holder) then
     return nil
   end
   local moment = moment_for(asked, object)
@@ -3028,6 +3570,11 @@ local function awaited_by(asked)
   return found
 end
 local function wait_in_line(asked)
+  local leader, at = leader_of(asked)
+  local following = leader and follow(asked, leader, at)
+  if following then
+    return following, at, following == 'probing' and PROBE_WINDOW or nil
+  end
   for _, item in ipairs(asked.missing or asked.items) do
     local holder = entry_of(item.object, asked)
     local rival = call('HGET', item.object.waiting, holder)
@@ -3036,7 +3583,9 @@ local function wait_in_line(asked)
       leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
     elseif rival and rival ~= asked.id then
       local code, next_change = challenge(asked, item.object, rival)
-      if code then
+      if code == 'duplicate' and asked.hold then
+        return 'probing', item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
+      elseif code then
         return code, item.object, next_change
       end
     end
@@ -3096,14 +3645,14 @@ local function continue(asked)
       return item.lease and item.lease.request ~= asked.id and item.lease.request ~= 'pod/' .. asked.uid
     end)
     if other then
-      return 'fixed', other
+      return asked.hold and 'probing' or 'fixed', other, asked.hold and PROBE_WINDOW
     end
     give_back_rest(asked)
   end
   return nil
 end
 local function decide(asked)
-  if is_cancelled(asked.id) then
+  if asked.is_cancelled then
     return 'cancelled'
   end
   local done = first_item(asked, function(item) return item.object.done end)
@@ -3136,15 +3685,41 @@ local function decide(asked)
   if small then
     return 'impossible', small
   end
+  local contested = conflicts.judge(asked)
+  if contested then
+    return 'superseded', contested
+  end
   local busy = absent or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
     or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
-  if not busy and not is_parked(asked.id) then
-    return grant_now(asked)
-  elseif asked.mode == 'try' then
+  if busy and asked.mode == 'try' then
     call('HINCRBY', busy.meta, 'refusals', 1)
     return 'refused', busy
   end
+  conflicts.win(asked)
+  if not busy and not is_parked(asked.id) then
+    return grant_now(asked)
+  end
   return wait_in_line(asked)
+end
+local function decide_for_hold(asked)
+  local code, object = holds.objection(asked)
+  if code then
+    return code, object
+  end
+  local all, next_change = asked.items
+  asked.items = holds.lacking(asked)
+  drop_outdated(asked)
+  code, object, next_change = decide(asked)
+  if code == 'granted' and #asked.items < #all then
+    asked.items, CALLER_TOKENS = all, false
+    code, object, next_change = continue(asked)
+  end
+  for _, item in ipairs(code == 'granted' and not is_parked(asked.id) and all or {}) do
+    if not item.object.window then
+      holds.begin(item.object, asked.holder)
+    end
+  end
+  return code, object, next_change
 end
 local function room_at(object, permits)
   local lacking = in_use(object) + math.min(permits, object.permits) - object.permits
@@ -3198,6 +3773,7 @@ end
 local function granted(asked, object)
   local reply = {'granted', -1, object.id, 1, 0, in_use(object), object.permits}
   for i, item in ipairs(asked.items) do
+    reply[2] = item.object.conflict == 'Replace' and STOP_CHECK or reply[2]
     reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
     reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
   end
@@ -3210,8 +3786,12 @@ operation('permit_acquire', GROWS, function()
     return reply
   end
   CALLER = not is_parked(asked.id) and asked.id
-  local code, object, next_change = decide(asked)
+  local code, object, next_change = (asked.hold and decide_for_hold or decide)(asked)
   object = object or asked.items[1].object
+  local winner = code == 'superseded' and conflicts.lose(asked, object)
+  if code == 'granted' and asked.is_known then
+    wake_followers(asked.id)
+  end
   CALLER_AT = CALLER and code == 'queued' and object
   finish()
   if code == 'granted' then
@@ -3230,11 +3810,56 @@ operation('permit_acquire', GROWS, function()
     code, next_change, object.id, rank + 1, call('ZCARD', object.queue), in_use(object), object.permits, text(NOW),
     code == 'refused' and retry_after(asked) or nil,
   }
-  if object.cap then
+  if winner then
+    reply[9], reply[10], reply[11], reply[12] = -1, 0, 0, winner
+  elseif object.cap then
     reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
   end
   return reply
 end, acquire_shortcut)
+end
+do
+local pass_place = lib.enqueue.pass_place
+local finish = lib.finish.finish
+local record = lib.journal.record
+local key_lists = lib.key_lists.key_lists
+local lease_key, request_key, wake_key = lib.names.lease_key, lib.names.request_key, lib.names.wake_key
+local check_count, entry_of, object_named, object_of_key, return_lease = lib.permits.check_count,
+  lib.permits.entry_of, lib.permits.object_named, lib.permits.object_of_key, lib.permits.return_lease
+local leave_queue = lib.requests.leave_queue
+local function withdraw(object, request, caller, reason)
+  local holder = entry_of(object, {id = request, holder = caller})
+  local held = call('ZSCORE', object.leases, holder)
+  if held and call('HGET', lease_key(object, holder), 'request') == request then
+    return_lease(object, holder)
+    record(object, 'returned', caller, '', '', reason)
+  end
+  if call('HGET', object.waiting, holder) == request then
+    leave_queue(object, holder)
+    record(object, reason, caller, '', '', '')
+    if reason == 'timeout' and object.epoch then
+      call('HINCRBY', object.meta, 'timeouts', 1)
+    end
+  end
+end
+operation('permit_cancel', FREES, function()
+  local request, holder, reason = ARGV[1], ARGV[2], ARGV[3]
+  check_count(#ARGV - 2)
+  object_of_key()
+  for i = 4, #ARGV do
+    object_named(ARGV[i])
+  end
+  pass_place(request)
+  for _, object in ipairs(OBJECTS) do
+    withdraw(object, request, holder, reason)
+    key_lists.unwant(object, request)
+  end
+  call('UNLINK', request_key(request), wake_key(request))
+  call('HSET', request_key(request), 'cancelled', reason)
+  call('PEXPIRE', request_key(request), MEMORY_TTL)
+  finish()
+  return {'cancelled', -1}
+end)
 end
 do
 local await_creation = lib.enqueue.await_creation
@@ -3341,7 +3966,7 @@ local function changes_kind(object, spec)
   return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
 end
 local function differs(object, spec)
-  if changes_kind(object, spec) or object.cap and not spec.cap then
+  if changes_kind(object, spec) or object.cap and not spec.cap or object.conflict and not spec.conflict then
     return true
   end
   for field, value in pairs(spec) do
@@ -3392,11 +4017,7 @@ local function define(object, owner, spec)
   return 'updated', owner
 end
 operation('permit_define', GROWS, function()
-  local spec = {
-    labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
-    bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7),
-    window = lifecycle.optional(8, 'window'), cap = lifecycle.optional(9, 'cap'),
-  }
+  local spec = lifecycle.read_spec()
   local object = object_of_key()
   local code, owner = define(object, ARGV[1], spec)
   if code == 'unfinished' then
@@ -3486,38 +4107,54 @@ end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local pod_fields = lib.guests.pod_fields
+local holds = lib.holds.holds
 local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
 local keys = lib.keys.keys
 local add_lease, moment_after, set_permits = lib.leases.add_lease, lib.leases.moment_after,
   lib.leases.set_permits
+local MEMBER, MEMBERS_LIMIT, member_name = lib.member_lists.MEMBER, lib.member_lists.MEMBERS_LIMIT,
+  lib.member_lists.member_name
 local lease_key = lib.names.lease_key
 local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
 local in_use = lib.permits.in_use
 local leave_queue = lib.requests.leave_queue
 local restore = lib.restore.restore
 local recall = lib.retries.recall
-local ROW = 8
+local ROW = 11
 local function read_arguments()
   local lost = {
-    spec = {
-      owner = ARGV[1], labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)),
-      policy = ARGV[5], bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7),
-      window = lifecycle.optional(8, 'window'), cap = lifecycle.optional(9, 'cap'),
-    },
-    epoch = text(whole(11, 'epoch', 0)), created = text(whole(12, 'created', 0)), done = whole(13, 'done', 0),
-    executor = ARGV[14], result = ARGV[15], pause = whole(16, 'pause', 0), leases = {},
+    spec = lifecycle.read_spec(), within = ARGV[11], epoch = text(whole(12, 'epoch', 0)),
+    created = text(whole(13, 'created', 0)), done = whole(14, 'done', 0), executor = ARGV[15], result = ARGV[16],
+    pause = whole(17, 'pause', 0), latest = ARGV[18], leases = {},
   }
-  for i = 17, #ARGV, ROW do
+  lost.spec.owner = ARGV[1]
+  for i = 19, #ARGV, ROW do
     lost.leases[#lost.leases + 1] = {
       holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
       since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
-      node = ARGV[i + 7],
+      node = ARGV[i + 7], client = ARGV[i + 8], hold = whole(i + 9, 'hold', 0, 1) == 1, members = ARGV[i + 10],
     }
   end
   return lost
 end
-local function was_released(object, lease)
-  return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= lease.since
+local function was_released(object, lease, member)
+  local tombstone = 'released/' .. lease.holder .. (member and '\\n' .. member or '')
+  return (tonumber(recall(object, tombstone) or '') or 0) >= lease.since
+end
+local function is_in_use(object, lease)
+  if was_released(object, lease) then
+    return false
+  elseif lease.members == '' and not lease.hold then
+    return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
+  end
+  lease.left = {}
+  for member in string.gmatch(lease.members, '[^\\n]+') do
+    if #lease.left == MEMBERS_LIMIT then
+      break
+    end
+    lease.left[#lease.left + 1] = not (may_go_on() and was_released(object, lease, member)) and member or nil
+  end
+  return lease.hold or #lease.left > 0
 end
 local function call_off_wait(object, lease)
   local request = call('HGET', object.waiting, lease.holder)
@@ -3537,6 +4174,16 @@ local function bring_back(object, lease)
   call('UNLINK', twin)
   call('HSET', twin, 'token', text(lease.token), 'permits', text(lease.permits), 'since', text(lease.since), 'ttl',
     text(lease.ttl), 'request', '', pod, lease.pod, uid, lease.uid, 'node', lease.node)
+  if lease.client ~= '' then
+    call('HSET', twin, 'client', lease.client)
+  end
+  for _, member in ipairs(lease.left or {}) do
+    call('HSET', twin, 'shared', '1', MEMBER .. member, end_of(moment))
+  end
+  if lease.hold then
+    call('HSET', twin, 'shared', '1', 'hold', '1')
+    holds.note(object, lease.holder, NOW)
+  end
   if moment ~= math.huge then
     call('PEXPIREAT', twin, text(moment))
   end
@@ -3545,19 +4192,22 @@ end
 local function fill_window(object)
   bring_back(object, {
     holder = 'before the loss', token = object.token, permits = object.permits, since = NOW, ttl = object.window,
-    pod = '', uid = '', node = '',
+    pod = '', uid = '', node = '', client = '',
   })
 end
 local function revive(object, lost)
   lifecycle.begin_epoch(object)
   lifecycle.end_ttls(object)
   object.epoch = lost.epoch
-  keys.list_restored(object, lost.spec, ARGV[10])
+  keys.list_restored(object, lost.spec, lost.within)
   lifecycle.write_spec(object, lost.spec)
   call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
   local pause = math.max(lost.pause, object.keyed and object.window or 0)
   if pause > 0 then
     set(object, 'resumes', text(NOW + pause))
+  end
+  if lost.latest ~= '' then
+    set(object, 'latest', lost.latest)
   end
   if object.window and object.permits > 0 then
     fill_window(object)
@@ -3568,7 +4218,7 @@ local function revive(object, lost)
   end
   local restored = 0
   for _, lease in ipairs(lost.leases) do
-    if not was_released(object, lease) then
+    if is_in_use(object, lease) then
       bring_back(object, lease)
       restored = restored + 1
     end

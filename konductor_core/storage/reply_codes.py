@@ -18,6 +18,8 @@ class Code(StrEnum):
     CANCELLED = "cancelled"
     PROBING = "probing"
     DUPLICATE = "duplicate"
+    CROWDED = "crowded"
+    SUPERSEDED = "superseded"
     FIXED = "fixed"
     ENDLESS = "endless"
     UNINVITED = "uninvited"

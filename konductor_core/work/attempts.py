@@ -8,9 +8,10 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.check.commands import PROGRAM, steps_of
-from konductor_core.errors import InvalidInput
+from konductor_core.errors import InvalidInput, Superseded
 from konductor_core.gates.facts import is_interrupted
 from konductor_core.pods.annotations import (
+    ACQUIRER,
     ARRIVES,
     JOB_INDEX,
     JOB_NAME,
@@ -20,6 +21,7 @@ from konductor_core.pods.annotations import (
     POOL,
     PREFIX,
     STOPPED,
+    SUPERSEDED,
     WORK,
 )
 from konductor_core.pods.coordination import Coordination
@@ -31,7 +33,17 @@ if TYPE_CHECKING:
 
     from konductor_core.check.steps import Step
 
-__all__ = ["UNKNOWN", "ArrivalTarget", "Attempt", "Exit", "called", "coordination", "exit_of", "moment_ms"]
+__all__ = [
+    "UNKNOWN",
+    "ArrivalTarget",
+    "Attempt",
+    "Exit",
+    "called",
+    "coordination",
+    "exit_of",
+    "is_superseded",
+    "moment_ms",
+]
 
 UNKNOWN: Final = "*"
 """The arrival ID of a command that takes it from a variable, or has none."""
@@ -143,7 +155,7 @@ class Attempt:
         """The cause of its failure: `container main exited with code 137 (OOMKilled)`. Empty if none is known."""
         container, code, reason, _ = self.exit
         exited = f"container {container} exited with code {code}" + ("" if reason in {"", "Error"} else f" ({reason})")
-        stopped = LEASE_LOST if self.lost_lease else self.stopped
+        stopped = LEASE_LOST if self.lost_lease and self.stopped != SUPERSEDED else self.stopped
         return ", ".join(filter(None, (stopped and f"the pod was stopped ({stopped})", container and exited)))
 
     def object_of(self, target: ArrivalTarget) -> ObjectRef:
@@ -171,6 +183,8 @@ class Attempt:
         targets = _targets(asked, spec, metadata["namespace"], has_job=bool(job))
         if not targets or not asked.inject:
             return None
+        if is_superseded(body):  # it has not done its work, so not even its end counts
+            targets = tuple(each._replace(on="success") if each.on == "completion" else each for each in targets)
         phase = _main_phase(body, asked.main_containers)
         ended = phase in _ENDED
         return cls(
@@ -187,10 +201,10 @@ class Attempt:
             is_pool=POOL in annotations,
             given=asked.arrival_id,
             restarts=spec.get("restartPolicy") == "Always",
-            stops_on_loss=asked.on_lost != "continue",
+            stops_on_loss=asked.on_lost != "continue" or STOPPED in annotations,
             phase=phase,
             finished=ended and not is_interrupted(body),
-            stopped=_stopped(body),
+            stopped=SUPERSEDED if annotations.get(STOPPED) == SUPERSEDED else _stopped(body),
             lost_lease=STOPPED in annotations or _has_signalled(status),
             awaits_keeper=asked.on_lost == "signal" and status.get("phase") not in _ENDED,
             exit=exit_of(body),
@@ -294,6 +308,12 @@ def exit_of(body: Mapping[str, Any]) -> Exit:
             message = error.strip().replace("\nhint: ", "; ") if found and name.startswith("konductor-") else ""
             return Exit(name, end["exitCode"], end.get("reason", ""), message[:MESSAGE_LENGTH])
     return Exit()
+
+
+def is_superseded(body: Mapping[str, Any]) -> bool:
+    """Tell if `onConflict` has ended the acquire of a pod's annotations, or the work after it."""
+    is_deleted = (body["metadata"].get("annotations") or {}).get(STOPPED) == SUPERSEDED
+    return is_deleted or exit_of(body)[:2] == (ACQUIRER, Superseded.exit_code)
 
 
 def _ended_ms(status: Mapping[str, Any], names: Sequence[str]) -> int:

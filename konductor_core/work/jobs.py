@@ -60,6 +60,7 @@ class Job:
     ended_ms: int = 0
     templates: tuple[Attempt, ...] = ()
     has_deletion_timestamp: bool = False
+    is_suspended: bool = False
     gone: bool = False
 
     @property
@@ -141,6 +142,7 @@ class Job:
             ended_ms=moment_ms(end.get("lastTransitionTime")),
             templates=templates,
             has_deletion_timestamp="deletionTimestamp" in metadata,
+            is_suspended=bool(spec.get("suspend")),
         )
 
 

@@ -32,7 +32,16 @@ MORE: Final = "more"
 """The key of the data with the fields that format 3 lacks. A controller of that release refuses unknown fields."""
 _LATER_FIELDS: Final = {
     Attempt: ("awaited", "stops_on_loss", "lost_lease", "awaits_keeper"),
-    Job: ("size", "is_controlled", "failed", "kept", "created_ms", "templates", "has_deletion_timestamp"),
+    Job: (
+        "size",
+        "is_controlled",
+        "failed",
+        "kept",
+        "created_ms",
+        "templates",
+        "has_deletion_timestamp",
+        "is_suspended",
+    ),
 }
 MAX_TEMPLATES: Final = 100
 

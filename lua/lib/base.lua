@@ -98,9 +98,9 @@ local function members_between(key, least, most, limit, option)
   end)
 end
 
--- Converts the score of a sorted set. A lease without an end has the score 'inf'.
+-- Converts the score of a sorted set. A lease without an end has the score 'inf', written as '+inf'.
 local function score_of(value)
-  if value == 'inf' then
+  if value == 'inf' or value == '+inf' then
     return math.huge
   end
   return tonumber(value)

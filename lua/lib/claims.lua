@@ -44,9 +44,9 @@ local function check_grants(object)
     local id = call('HGET', object.waiting, claims[i])
     local gone = id and gone_from(id, tonumber(call('HGET', request_key(id), 'told') or '') or 0)
     local request = gone and gone <= NOW and read_request(id)
-    if request then
+    if request and not request.followed then
       take_back(request)
-    elseif gone and gone < math.huge then
+    elseif gone and gone < math.huge and not request then
       object.undecided = math.min(object.undecided, gone)
       terms.offered = math.min(terms.offered > 0 and terms.offered or NOW, tonumber(claims[i + 1]) - CLAIM_WINDOW)
     end

@@ -3,26 +3,80 @@
 --@import guests: pod_fields
 --@import journal: note_awaited, record, wake
 --@import key_lists: key_lists
+--@import member_lists: MEMBER, is_crowded
 --@import names: is_parked, lease_key, request_key, sequence_key, wake_key
 --@import permits: entry_of, object_named, terms_of
---@import places: enter_queue, is_placed, places_for
---@import requests: leave_queue, read_request
---@export await_creation, challenge, join_queues, keep_request, use_reservation
+--@import places: enter_queue, is_placed, places_for, stands_in
+--@import requests: followers_of, leave_queue, read_request, wake_followers
+--@export await_creation, challenge, drop_outdated, follow, join_queues, keep_request, leader_of, leave_queues
+--@export pass_place, use_reservation
+
+local function leave_queues(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    local holder = entry_of(object, request)
+    if call('HGET', object.waiting, holder) == request.id then
+      leave_queue(object, holder)
+    end
+    key_lists.unwant(object, request.id)
+  end
+end
 
 -- Replaces the request of a dead waiter. The new request gets its place in the queue, with permits of its own.
 local function take_place(ask, object, rival)
   local old = read_request(rival)
-  for _, item in ipairs(old.items) do
-    local other = object_named(item.id)
-    local holder = entry_of(other, old)
-    if call('HGET', other.waiting, holder) == rival then
-      leave_queue(other, holder)
-    end
-    key_lists.unwant(other, rival)
-  end
+  leave_queues(old)
+  wake_followers(rival)
   call('UNLINK', request_key(rival), wake_key(rival))
   ask.seq, ask.since, ask.aged = old.seq, old.since, old.aged
   record(object, 'replaced', ask.holder, '', '', '')
+end
+
+local function asks_the_same(ask, request)
+  local permits = {}
+  for _, item in ipairs(request.items) do
+    permits[item.id] = item.permits
+  end
+  for _, item in ipairs(ask.items) do
+    if permits[item.id] ~= item.permits then
+      return false
+    end
+  end
+  return #ask.items == #request.items
+end
+
+-- Forgets what a request has asked for before, if its hold has got a part of that since. It keeps its place.
+local function drop_outdated(ask)
+  local known = ask.is_known and read_request(ask.id)
+  if known and not asks_the_same(ask, known) then
+    take_place(ask, ask.items[1].object, ask.id)
+  end
+end
+
+-- Returns another queued request of the holder for the same permits, and its object. The runners of a once never share.
+local function leader_of(ask)
+  for _, item in ipairs(ask.items) do
+    local id = string.sub(item.id, 1, 5) ~= 'once/' and call('HGET', item.object.waiting, entry_of(item.object, ask))
+    local leader = id and id ~= ask.id and id ~= 'pod/' .. ask.uid and read_request(id)
+    if leader and asks_the_same(ask, leader) then
+      return leader, item.object
+    end
+  end
+  return nil
+end
+
+-- Gives the places of a request that ends to its first follower. The others ask again, and follow that.
+local function pass_place(id)
+  local followers = followers_of(id)
+  local request, heir = followers[1] and read_request(id), followers[1] and read_request(followers[1].name)
+  for _, item in ipairs(request and heir and request.items or {}) do
+    local object = object_named(item.id)
+    if stands_in(object, request) and call('ZSCORE', object.queue, request.holder) then
+      leave_queue(object, request.holder)
+      enter_queue(object, heir, item.permits)
+    end
+  end
+  wake_followers(id)
 end
 
 -- Lets a pod that was unscheduled before begin with the start that was granted to it, or take the place kept for it.
@@ -65,6 +119,14 @@ local function challenge(ask, object, rival)
   return nil, -1
 end
 
+local function optional_fields(ask)
+  local fields = ask.time and {'time', text(ask.time), 'work', ask.work} or {}
+  if ask.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+  end
+  return fields
+end
+
 -- Creates or refreshes the request's hash. This call also answers a probe.
 local function keep_request(ask)
   local key = request_key(ask.id)
@@ -85,7 +147,7 @@ local function keep_request(ask)
     local pod, uid = pod_fields(ask.holder)
     call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
       'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
-      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node)
+      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, unpack(optional_fields(ask)))
     known = ask
   else
     local probe = call('HGET', key, 'probe')
@@ -98,6 +160,24 @@ local function keep_request(ask)
   call('PEXPIRE', key, ttl)
   call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
   return known
+end
+
+-- Lets a request wait behind its leader, and returns the code of its reply. If the leader's heartbeat is overdue, it
+-- takes that place, and returns nil. The controller asks again and again for a parked follower.
+local function follow(ask, leader, object)
+  local key = request_key(leader.id)
+  if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
+    take_place(ask, object, leader.id)
+    return nil
+  elseif is_crowded(key, ask.id, function(follower) return not read_request(follower.name) end) then
+    return CROWDED
+  end
+  ask.seq, ask.since, ask.aged = leader.seq, leader.since, leader.aged
+  keep_request(ask)
+  if call('HSET', key, 'followed', '1', MEMBER .. ask.id, ask.member) > 0 then
+    record(object, 'joined', ask.holder, '', '', ask.pod)
+  end
+  return is_parked(ask.id) and PROBING or QUEUED
 end
 
 -- Keeps the queue of an object that does not exist yet. The event of a new waiter has announced it.

@@ -2,13 +2,13 @@
 -- Controllers note every few seconds that they reach Redis: the pulse. A lease's hash expires in any case, so each
 -- renewal by a pod leaves a spare copy.
 
+--@import member_lists: read_whole
 --@import names: lease_key, pulse_key, spare_key
---@export keep_spare, prolong_for_grace, read_pulse, write_pulse
+--@export keep_spare, prolong_for_grace, prolong_spare, read_pulse, write_pulse
 
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
 local GRACE_PERIOD = 30000
 local LONGEST_OUTAGE = 86400000
-local FIELDS = {'token', 'permits', 'since', 'ttl', 'request', 'pod', 'uid', 'guestpod', 'guestuid', 'node'}
 
 -- Returns the end of the grace period, and until when pods may still use the address of another server; 0 for none.
 local function read_pulse()
@@ -24,22 +24,26 @@ local function write_pulse(grace, moving)
   call('SET', pulse_key(), text(NOW) .. ' ' .. text(grace) .. ' ' .. text(moving), 'PX', LONGEST_OUTAGE)
 end
 
-local function copy_lease(from, to, ...)
-  local values, fields = weigh(call('HMGET', from, unpack(FIELDS))), {...}
-  for i, field in ipairs(FIELDS) do
-    if values[i] then
-      fields[#fields + 1], fields[#fields + 2] = field, values[i]
-    end
-  end
+-- Replaces a hash by a copy of another. UNLINK is allowed at maxmemory, and so is what follows.
+local function copy_lease(from, to)
+  local fields = read_whole(from)
+  call('UNLINK', to)
   call('HSET', to, unpack(fields))
+end
+
+-- Notes that a lease ends at `moment` now, and is otherwise unchanged.
+local function prolong_spare(object, holder, moment)
+  if moment ~= math.huge then
+    call('HSET', spare_key(object, holder), 'ends', text(moment), 'prolonged', '0')
+    call('PEXPIREAT', spare_key(object, holder), text(moment + LONGEST_OUTAGE))
+  end
 end
 
 -- Copies the hash of a lease that ends at `moment`.
 local function keep_spare(object, holder, moment)
   if moment ~= math.huge then
-    local spare = spare_key(object, holder)
-    copy_lease(lease_key(object, holder), spare, 'ends', text(moment), 'prolonged', '0')
-    call('PEXPIREAT', spare, text(moment + LONGEST_OUTAGE))
+    copy_lease(lease_key(object, holder), spare_key(object, holder))
+    prolong_spare(object, holder, moment)
   end
 end
 
@@ -57,8 +61,8 @@ local function prolong_for_grace(object, holder, expiry)
     return false
   end
   local twin, ends = lease_key(object, holder), text(moment)
-  call('UNLINK', twin) -- allowed at maxmemory, and so is what follows
   copy_lease(spare, twin)
+  call('HDEL', twin, 'ends', 'prolonged')
   call('PEXPIREAT', twin, ends)
   call('ZADD', object.leases, ends, holder)
   call('HSET', spare, 'ends', ends, 'prolonged', '1')

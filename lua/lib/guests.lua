@@ -1,7 +1,7 @@
 -- Guests: pods of other namespaces, which hold as '@<namespace>/<name>'.
 
 --@import names: guest_of, guests_key
---@export copy_pod, is_uninvited, pod_fields, read_pod
+--@export copy_pod, is_uninvited, pod_fields
 
 local LONGEST_NOTE = 262144 -- characters, as in all annotations of a namespace
 local CHARACTERS_PER_STEP = 5000
@@ -13,12 +13,6 @@ local function pod_fields(holder)
     return 'guestpod', 'guestuid'
   end
   return 'pod', 'uid'
-end
-
--- Returns name and uid of the pod that a lease records, or false for each.
-local function read_pod(key)
-  local t = weigh(call('HMGET', key, 'guestpod', 'guestuid', 'pod', 'uid'))
-  return t[1] or t[3], t[2] or t[4]
 end
 
 -- Gives a guest's lease the pod of its request. Functions of earlier releases grant without it.

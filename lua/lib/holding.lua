@@ -1,10 +1,12 @@
--- Requests of a holder that already has a lease: it keeps the lease and its token.
+-- Requests of a holder that already has a lease: they keep the lease and its token, and join it as members.
 
 --@import contenders: has_contender
---@import guests: is_uninvited, pod_fields, read_pod
---@import journal: record
+--@import guests: is_uninvited, pod_fields
+--@import journal: record, wake
 --@import leases: moment_for, set_expiry, set_permits, ttl_for
---@import names: alive_key, is_parked, lease_key
+--@import membership: membership
+--@import names: alive_key, is_parked, request_key
+--@import newest: newest
 --@import permits: end_lease, entry_of, fits, is_too_large
 --@import requests: confirm
 --@export first_item, is_of_predecessor, keep_all, lease_of
@@ -32,10 +34,9 @@ local function lease_of(ask, item)
   if not ends then
     return nil
   end
-  local t = call('HMGET', lease_key(object, holder), 'token', 'permits', 'claim', 'request')
-  if t[1] and score_of(ends) > NOW then
-    local pod, uid = read_pod(lease_key(object, holder))
-    return {token = t[1], permits = tonumber(t[2]), claimed = t[3], request = t[4], pod = pod, uid = uid}
+  local lease = score_of(ends) > NOW and membership.read(object, holder)
+  if lease then
+    return lease
   end
   end_lease(object, holder, ends)
   return nil
@@ -47,10 +48,29 @@ local function is_of_predecessor(ask, lease)
     and call('PTTL', alive_key(lease.uid)) > 0
 end
 
--- Returns why the lease cannot change to the permits asked for, or nil. It can always shrink, and it never queues.
+-- True if the request would be the only member of the lease. It replaces an earlier pod of its name, and a pod that was
+-- not scheduled yet.
+local function is_alone(ask, lease)
+  local is_successor = lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
+  return lease.member and (lease.member == ask.member or is_successor
+    or lease.claimed and (lease.request == ask.id or is_parked(lease.request)))
+end
+
+-- Returns by how many permits a request changes its lease. Other members may need what it does not.
+local function growth(ask, item)
+  local more = item.permits - item.lease.permits
+  local is_covered = more < 0 and not is_alone(ask, item.lease) and (ask.hold or not is_fixed(item.object))
+  return is_covered and 0 or more
+end
+
+-- Returns why a request cannot continue the lease, or nil. To grow, it never queues.
 local function objection(ask, item)
-  local object, more = item.object, item.permits - item.lease.permits
-  if more ~= 0 and is_fixed(object) then
+  local object, more = item.object, growth(ask, item)
+  if newest.stops(object, item.lease.token) then
+    return SUPERSEDED
+  elseif membership.is_crowded(item.lease, ask.member) then
+    return CROWDED
+  elseif more ~= 0 and is_fixed(object) then
     return FIXED
   elseif more > 0 and is_uninvited(ask.holder) then
     return UNINVITED
@@ -62,32 +82,46 @@ local function objection(ask, item)
   return nil
 end
 
--- Continues the holder's lease: to confirm it, to repeat a reply, after a container restart, or to resize it.
-local function keep_one(ask, item)
-  local object, lease = item.object, item.lease
-  item.token = lease.token
-  if is_parked(ask.id) then
-    return -- the pod itself continues the lease, once it runs
-  end
-  local holder = entry_of(object, ask)
-  local twin = lease_key(object, holder)
-  set_expiry(object, holder, moment_for(ask, object))
-  call('HSET', twin, 'ttl', text(ttl_for(ask, object)))
-  if lease.claimed then
-    confirm(object, holder, call('HGET', object.waiting, holder))
-  end
+-- Makes a request the only member of its lease.
+local function take_over(ask, lease, moment)
+  set_expiry(lease.object, lease.holder, moment)
   if ask.uid ~= '' then -- this may be a later pod of the same name; the lease must not end with the earlier one
     local pod, uid = pod_fields(ask.holder)
-    call('HSET', twin, pod, ask.pod, uid, ask.uid, 'node', ask.node)
+    call('HSET', lease.key, pod, ask.pod, uid, ask.uid, 'node', ask.node)
+  elseif lease.member ~= ask.member then
+    call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
+  end
+  if ask.client ~= (lease.client or '') then
+    call('HSET', lease.key, 'client', ask.client)
   end
   if lease.request ~= ask.id then
-    call('HSET', twin, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
+    call('HSET', lease.key, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
   end
-  if item.permits ~= lease.permits then
-    set_permits(object, holder, item.permits, lease.permits)
-    call('HSET', twin, 'permits', text(item.permits))
+end
+
+-- Continues the holder's lease: to confirm it, to repeat a reply, after a container restart, to resize it, or as a new
+-- member. A waiter may have begun with its grant, so it stays a member for the rest of its claim window.
+local function keep_one(ask, item)
+  local object, lease, more = item.object, item.lease, growth(ask, item)
+  local waiter = lease.claimed and call('HGET', object.waiting, lease.holder)
+  lease.ttl = ttl_for(ask, object)
+  if lease.claimed then
+    confirm(object, lease.holder, waiter)
+  end
+  if waiter and waiter ~= ask.id then
+    wake(waiter, 'look') -- its grant may have been among the messages that are gone now
+  end
+  if more ~= 0 then
+    set_permits(object, lease.holder, item.permits, lease.permits)
+    call('HSET', lease.key, 'permits', text(item.permits))
     record(object, 'resized', ask.holder, lease.token, text(item.permits), '')
   end
+  if is_alone(ask, lease) then
+    take_over(ask, lease, moment_for(ask, object))
+  elseif membership.renew(lease, ask.member, moment_for(ask, object)) then
+    record(object, 'joined', ask.holder, lease.token, '', ask.pod)
+  end
+  call('HSET', lease.key, 'ttl', text(lease.ttl))
 end
 
 -- Continues all leases or none: each is checked before the first is changed.
@@ -99,7 +133,13 @@ local function keep_all(ask)
     end
   end
   for _, item in ipairs(ask.items) do
-    keep_one(ask, item)
+    item.token = item.lease.token
+    if not is_parked(ask.id) then -- the pod itself continues the lease, once it runs
+      keep_one(ask, item)
+    end
+  end
+  if is_parked(ask.id) and not first_item(ask, function(item) return item.lease.request == ask.id end) then
+    call('UNLINK', request_key(ask.id)) -- it has followed another request
   end
   return GRANTED
 end

@@ -10,7 +10,7 @@ local DIRTY_LIMIT = 10000
 -- Events of a key that its parent's history has too. The controller reports them.
 local REPORTED = {
   opened = true, failed = true, closed = true, expired = true, lost = true, reclaimed = true, ['force-released'] = true,
-  reopened = true,
+  reopened = true, superseded = true,
 }
 
 -- Collects a field of the object's hash; save() writes all of them at once. Setting a field again replaces it, because

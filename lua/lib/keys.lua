@@ -99,8 +99,9 @@ do
       return
     end
     object.used = use == MAKES
-    local version, cap = unpack(call('HMGET', object.parent, 'keyed', 'cap'))
-    if version and version == object.keyed and (not cap) == (not object.cap) then -- earlier releases copy no cap
+    local version, cap, conflict = unpack(call('HMGET', object.parent, 'keyed', 'cap', 'conflict'))
+    local is_whole = (not cap) == (not object.cap) and conflict == (object.conflict or false)
+    if version and version == object.keyed and is_whole then -- earlier releases copy neither
       return
     end
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')

@@ -2,10 +2,10 @@
 
 --@import guests: pod_fields
 --@import journal: record, set
---@import names: guest_of, lease_key, request_key
+--@import names: guest_of, lease_key
 --@import permits: entry_of, expect_end
 --@import shares: shares
---@export add_lease, describe_lease, grant, is_cancelled, moment_after, moment_for, set_expiry, set_permits, ttl_for
+--@export add_lease, describe_lease, grant, moment_after, moment_for, set_expiry, set_permits, ttl_for
 
 -- Returns when a lease of `ttl` ms ends; 0 means never.
 local function moment_after(ttl)
@@ -59,11 +59,6 @@ local function set_permits(object, holder, permits, before)
   set(object, 'extra', text(object.extra))
 end
 
--- True if the request was cancelled. An acquire of it that arrives late must not be granted.
-local function is_cancelled(request)
-  return call('HGET', request_key(request), 'cancelled')
-end
-
 -- Adds a lease to the count; false if the holder has one already.
 local function add_lease(object, holder, moment)
   if call('ZADD', object.leases, 'NX', end_of(moment), holder) == 0 then
@@ -82,7 +77,7 @@ local function add_lease(object, holder, moment)
   return true
 end
 
--- Adds the pod that holds the lease, where known, and whether the grant still needs to be confirmed.
+-- Adds the pod and the client that hold the lease, where known, and whether the grant still needs to be confirmed.
 local function owner_fields(ask, claimed)
   local fields = claimed and {'claim', '1'} or {}
   local pod, uid = pod_fields(ask.holder)
@@ -94,6 +89,9 @@ local function owner_fields(ask, claimed)
   end
   if ask.node ~= '' then
     fields[#fields + 1], fields[#fields + 2] = 'node', ask.node
+  end
+  if ask.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
   end
   return fields
 end

@@ -1,7 +1,8 @@
 -- Names of keys. All of a namespace share a hash tag, so they are on the server that the routing key leads to.
 
---@export alive_key, awaited_key, dirty_key, guest_of, guests_key, id_of, index_key, is_parked, lease_key, meta_of
---@export names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key, split_id, waiters_key, wake_key
+--@export alive_key, awaited_key, dirty_key, guest_of, guests_key, holds_key, id_of, index_key, is_parked, lease_key
+--@export meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key, split_id, waiters_key
+--@export wake_key
 
 -- All objects of the namespace.
 local function index_key()
@@ -45,6 +46,11 @@ end
 -- When a controller has last reached Redis.
 local function pulse_key()
   return PREFIX .. 'pulse'
+end
+
+-- The leases that outlast their pods.
+local function holds_key()
+  return PREFIX .. 'holds'
 end
 
 -- The namespaces that this one is shared with.

@@ -67,12 +67,14 @@ do
     if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
       return false
     end
-    local former, shared = lifecycle.former_epoch(object), call('HGET', object.meta, 'shared')
+    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, 'shared', 'latest')
     call('UNLINK', object.meta)
     call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
       unpack(object.window and {'window', text(object.window)} or {}))
-    if shared then
-      call('HSET', object.meta, 'shared', '1')
+    for i, field in ipairs({'shared', 'latest'}) do
+      if kept[i] then
+        call('HSET', object.meta, field, kept[i])
+      end
     end
     for _, part in ipairs({object.meta, object.leases, object.weights}) do
       call('PEXPIRE', part, MEMORY_TTL)
@@ -104,8 +106,8 @@ do
     else
       lifecycle.drop_leases(object)
       call('UNLINK', object.leases, object.weights)
-      call('HDEL', object.meta, 'former')
-      object.count, object.ends, object.extra = 0, false, 0
+      call('HDEL', object.meta, 'former', 'latest')
+      object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
     end
     object.epoch = next_epoch(object)
     object.token = math.max(object.token, tonumber(recall(object, 'last-token') or '0'))
@@ -203,6 +205,15 @@ do
     until #holders == 0
   end
 
+  -- Returns the spec in the arguments of `permit_define` and `permit_import`, without its owner.
+  function lifecycle.read_spec()
+    return {
+      labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
+      bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7), window = lifecycle.optional(8, 'window'),
+      cap = lifecycle.optional(9, 'cap'), conflict = ARGV[10] ~= '' and ARGV[10] or nil,
+    }
+  end
+
   -- Returns an argument for a field that a spec may leave out: a number, or nil for 0.
   function lifecycle.optional(i, name)
     local number = whole(i, name, 0)
@@ -223,16 +234,19 @@ do
     if object.cap and not spec.cap then
       call('HDEL', object.meta, 'cap', 'several')
     end
+    if object.conflict and not spec.conflict then
+      call('HDEL', object.meta, 'conflict', 'latest')
+    end
     if (not object.cap) ~= (not spec.cap) then
       shares.forget(object)
     end
     object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
-    object.cap = tonumber(spec.cap or '')
+    object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
     eject_all(object)
   end
 
   -- The kind of all objects that grant permits, for `keys.follow`.
-  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap'}
+  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap', 'conflict'}
   lifecycle.update = lifecycle.write_spec
 
   function lifecycle.create(object, spec)

@@ -225,7 +225,7 @@ end
 -- Opens an object by reading its hash. For a calm object, nothing else needs to be read.
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -234,7 +234,7 @@ local function open(id, meta)
     calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
     kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
     wanted = tonumber(m[14] or '') or 0, cap = m[15] and tonumber(m[15]), count = false, ends = false, offers = 0,
-    skipped = 0,
+    skipped = 0, conflict = m[17],
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object

@@ -5,6 +5,7 @@
 --@import contenders: next_contender
 --@import journal: record, set, wake
 --@import names: guest_of, namespace_of, request_key
+--@import newest: newest
 --@import permits: entry_of, expect_end, fits, is_too_large, object_named, terms_of
 --@import requests: leave_queue, order_of, promote
 --@import shares: shares
@@ -119,7 +120,8 @@ end
 local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if not object.epoch or object.done or is_too_large(object, item.permits) then
+    if not object.epoch or object.done or is_too_large(object, item.permits)
+      or newest.supersedes(object, request.time) then
       return object
     end
     local holder = entry_of(object, request)

@@ -1,11 +1,14 @@
 -- Requests that wait for permits, and their order. Members of a queue are holders. Their requests are hashes with a
--- TTL, so a waiter without a heartbeat is forgotten by itself.
+-- TTL, so a waiter without a heartbeat is forgotten by itself. Further requests of a holder follow the queued one:
+-- its hash lists them, and they ask again when it is granted.
 
 --@import guests: copy_pod, is_uninvited
 --@import journal: record, wake
+--@import member_lists: read_members
 --@import names: guest_of, is_parked, lease_key, request_key, wake_key
 --@import permits: entry_of, object_named
---@export confirm, forget_waiter, gone_from, invite_back, leave_queue, order_of, promote, read_request, request_of
+--@export confirm, followers_of, forget_waiter, gone_from, invite_back, leave_queue, order_of, promote, read_request
+--@export request_of, wake_followers
 
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local LONGEST_ITEMS = 50000 -- characters
@@ -21,14 +24,15 @@ end
 -- Returns a request from its hash, or nil if it is forgotten.
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid')
+    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work')
   if not r[1] then
     return nil
   end
   local request = {
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
-    look = tonumber(r[11]), moves = tonumber(r[12]),
+    look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
+    work = r[18] or '',
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -36,6 +40,21 @@ local function read_request(id)
     request.items[#request.items + 1] = object and {id = object, permits = tonumber(permits)}
   end
   return request
+end
+
+-- Returns the living followers of a request: the `name` of each is its id, and the `value` its member.
+local function followers_of(id)
+  local followers = {}
+  for _, follower in ipairs(call('HGET', request_key(id), 'followed') and read_members(request_key(id)) or {}) do
+    followers[#followers + 1] = call('HGET', request_key(follower.name), 'holder') and follower or nil
+  end
+  return followers
+end
+
+local function wake_followers(id)
+  for _, follower in ipairs(followers_of(id)) do
+    wake(follower.name, 'look')
+  end
 end
 
 -- Removes the mark in `waiting`, the last trace of a holder that stands in no queue.
@@ -64,6 +83,7 @@ local function confirm(object, holder, request)
     if guest_of(holder) then
       copy_pod(request_key(request), lease_key(object, holder))
     end
+    wake_followers(request)
     call('UNLINK', request_key(request), wake_key(request))
   end
 end
@@ -123,7 +143,7 @@ local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
   local is_known = request and mentions(request, object)
-  if is_known and not is_dead(object, id) and not is_uninvited(holder) then
+  if is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
     return request
   end
   skip(object, holder)

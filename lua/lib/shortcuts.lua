@@ -1,17 +1,34 @@
--- Straight-line code for the commonest acquire and release: one permit of a calm object without a key, window or cap.
+-- Straight-line code for the commonest acquire and release: one permit of a calm object without a key, window, cap or
+-- `onConflict`, and a lease with one member.
 -- A shortcut does exactly what its operation would, or returns nil before its first write. A test compares the two.
 -- It runs before `begin_call`. Its first read is of a key that does not exist, and so fails while a slot moves.
 
 --@import journal: HISTORY_LENGTH, announce_at
+--@import member_lists: member_name
 --@export acquire_shortcut, release_shortcut
 
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
 
--- Adds the pod to the hash of a lease, as far as the request names it.
-local function note_pod(twin, pod, uid, node)
+-- The options of a request that leave it a common one.
+local HARMLESS = {client = true, time = true, work = true}
+
+-- Returns the client that the options of a request name, or ''; nil if there are other objects or options.
+local function client_in(args)
+  local client = ''
+  for i = 10, #args, 2 do
+    if not HARMLESS[args[i]] or not args[i + 1] or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
+      return nil
+    end
+    client = args[i] == 'client' and args[i + 1] or client
+  end
+  return client
+end
+
+-- Adds the pod and the client to the hash of a lease, as far as the request names them.
+local function note_member(twin, pod, uid, node, client)
   local fields = {}
-  for field, value in pairs({pod = pod, uid = uid, node = node}) do
+  for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
     if value ~= '' then
       fields[#fields + 1], fields[#fields + 2] = field, value
     end
@@ -21,14 +38,16 @@ end
 
 local function acquire_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  local id, holder, asked = args[1], args[2], args[5]
-  if not prefix or kind == 'lease' or #args ~= 9 or args[9] ~= '1' or args[4] ~= '0'
+  local id, holder, asked, client = args[1], args[2], args[5], client_in(args)
+  if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '0'
     or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
     return nil
   end
-  local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap')
+  local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap',
+    'conflict')
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or call('HLEN', prefix .. 'request:' .. id) > 0 then
+  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11]
+    or call('HLEN', prefix .. 'request:' .. id) > 0 then
     return nil
   end
   NOW, NOW_US = read_clock()
@@ -45,8 +64,8 @@ local function acquire_shortcut(meta, args)
   end
   local twin, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
   call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
-  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' then
-    note_pod(twin, args[6], args[7], args[8])
+  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
+    note_member(twin, args[6], args[7], args[8], client)
   end
   call('PEXPIREAT', twin, ends)
   call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
@@ -59,7 +78,7 @@ end
 
 local function release_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  if not prefix or #args ~= 5 then
+  if not prefix or #args < 5 then
     return nil
   end
   local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap')
@@ -73,8 +92,9 @@ local function release_shortcut(meta, args)
   end
   NOW, NOW_US = read_clock()
   local twin = meta .. ':lease:' .. holder
-  local t = call('HMGET', twin, 'token', 'claim')
-  if calm <= NOW or not t[1] or t[2] or (token ~= t[1] and token ~= '')
+  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client')
+  if calm <= NOW or not t[1] or t[2] or t[3] or (token ~= t[1] and token ~= '')
+    or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
     or call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
   end

@@ -8,7 +8,7 @@
 --@import names: is_parked, request_key, wake_key
 --@import permits: entry_of, in_use, object_named, terms_of
 --@import places: mark_waiter, settle
---@import requests: leave_queue, promote, read_request
+--@import requests: leave_queue, promote, read_request, wake_followers
 --@import shares: shares
 --@export serve
 
@@ -25,11 +25,11 @@ end
 -- woken, and has the claim window to confirm. A pod that is not scheduled yet has the lease's whole TTL.
 local function admit(request)
   local mine, parked = request.id == CALLER, is_parked(request.id)
-  local tokens, grants, counts_start = {}, {}, false
+  local tokens, grants, must_ask = {}, {}, false
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
     local ttl = ttl_for(request, object)
-    counts_start = counts_start or object.window
+    must_ask = must_ask or object.window or object.conflict == 'Replace'
     leave_queue(object, entry_of(object, request), not mine)
     if #request.items > 1 then
       key_lists.unwant(object, request.id)
@@ -46,11 +46,14 @@ local function admit(request)
       note_offer(object, request)
     end
   end
+  if request.followed then
+    wake_followers(request.id)
+  end
   if mine then
     call('UNLINK', request_key(request.id), wake_key(request.id))
     CALLER_TOKENS = tokens
-  elseif counts_start then
-    wake(request.id, 'look') -- a start counts from the call that confirms it
+  elseif must_ask then
+    wake(request.id, 'look') -- a start counts from the call that confirms it, and a holder may be replaced before
   else
     wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))
   end

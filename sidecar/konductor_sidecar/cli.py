@@ -119,6 +119,7 @@ def arrive(objects: Sequence[ObjectRef]) -> None:
 )
 @click.option("--priority", type=PRIORITY, default=0, help="Higher goes first, -1000 to 1000.")
 @click.option("--holder", type=HOLDER, help="The holder; by default this pod.")
+@click.option("--hold", is_flag=True, help="Keep the leases after the pod, for a holder like barrier/NAME/KEY.")
 @click.option(
     "--after",
     type=(OPENING, LIMIT),
@@ -135,6 +136,7 @@ def acquire(
     timeout: str | None,
     priority: int,
     holder: str | None,
+    hold: bool,
     after: Sequence[tuple[ObjectRef, str | None]],
     hand_over: bool,
     namespace: str | None,
@@ -148,6 +150,7 @@ def acquire(
         timeout=timeout,
         priority=priority,
         holder=holder,
+        is_hold=hold,
         after=after,
         namespace=namespace,
         hands_over=hand_over,

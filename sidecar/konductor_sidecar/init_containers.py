@@ -18,8 +18,9 @@ from konductor_core.values.amounts import leased_object, named
 from konductor_core.values.clock import boot_id
 from konductor_core.values.durations import about, to_ms, to_text
 from konductor_core.values.identity import Kind
-from konductor_core.values.process import arrival_id, arrival_name
-from konductor_sidecar import hand_over
+from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.values.process import arrival_id, arrival_name, owner
+from konductor_sidecar import hand_over, holds
 from konductor_sidecar.volume import HELD, Volume, as_grant, boot_ms, file_name, root
 
 if TYPE_CHECKING:
@@ -146,11 +147,13 @@ def acquire_all(
     after: Sequence[tuple[ObjectRef, str | None]] = (),
     namespace: str | None = None,
     hands_over: bool = False,
+    is_hold: bool = False,
 ) -> None:
     """Wait for the objects of `after`, acquire permits, `semaphore/x` → amount, and write the grants to the volume.
 
     The permits are those of `namespace`, by default the pod's. A restarted container gets the same grants again.
     After an error, nothing is held or queued. If it `hands_over`, a keeper runs already, and must take the grants.
+    With `is_hold`, the leases outlast the pod: the holder's name says until when.
     """
     volume = Volume(root(os.environ))
     for name in () if hands_over else ("ready", "started"):  # of a former sandbox of the pod
@@ -164,9 +167,14 @@ def acquire_all(
         if host.namespace != k.namespace:
             host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
         try:
+            is_hold = is_hold and holds.goes_on(k, holder, deadline.left)
+            stamp = JobStamp.parse(os.environ.get(JOB_STAMP))
+            host = host.as_pod(job=stamp if stamp.uid else JobStamp(owner(os.environ).uid), is_hold=is_hold)
             while True:
                 ask = partial(host.acquire_all, amounts, ttl, deadline.left, priority, holder=holder)
                 leases = _acquire(host, volume, partial(ask, on_progress=progress))
+                if is_hold:
+                    holds.goes_on(k, holder, _seconds_left(leases))
                 if not _pass_on(volume, names, leases, hands_over=hands_over):
                     _release(leases)
                     leases = ()
@@ -179,6 +187,10 @@ def acquire_all(
         except BaseException:
             _release(leases)
             raise
+    _announce(names, leases)
+
+
+def _announce(names: Sequence[str], leases: Sequence[Lease]) -> None:
     for ref, lease in zip(names, leases, strict=True):
         expiry = f"expires in {to_text(lease.ttl_ms)} unless renewed" if lease.ttl_ms else "never expires"
         if lease.is_start:

@@ -175,6 +175,7 @@ NEEDED = {
     "arrive-on": {str(Annotation.ARRIVE_BARRIER): "x"},
     "acquire-namespace": SEMAPHORE,
     "early-release": SEMAPHORE,
+    "hold-until": SEMAPHORE,
     **dict.fromkeys(
         ("permits", "ttl", "acquire-timeout", "schedule-timeout", "start-timeout", "priority", "on-lost", "holder"),
         SEMAPHORE,

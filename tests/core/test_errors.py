@@ -29,7 +29,7 @@ def test_every_error_is_public() -> None:
 
 def test_codes_are_unique_and_exit_codes_follow_the_contract() -> None:
     assert len({cls.code for cls in tree()}) == len(tree())
-    assert {cls.exit_code for cls in tree()} == {1, 2, 3, 4, 5, 6, 64}
+    assert {cls.exit_code for cls in tree()} == {1, 2, 3, 4, 5, 6, 7, 64}
 
 
 @pytest.mark.parametrize("cls", tree())

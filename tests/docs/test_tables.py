@@ -98,6 +98,7 @@ CONTROLLERS = (
     "functions",
     "users",
     "guests",
+    "holds",
     "hosts",
     "marker",
     "mirrors",

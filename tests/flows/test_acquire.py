@@ -17,11 +17,13 @@ from konductor_core.errors import (
     WaitTimeout,
     WouldBlock,
 )
-from konductor_core.flows.permits import ACQUIRE, RENEW, AcquireRequest, Hold, acquire
+from konductor_core.flows.permits import RENEW, AcquireRequest, Hold, acquire
+from konductor_core.flows.requests import ACQUIRE
 from konductor_core.flows.steps import CONFIGURED, REPORTED, Answer, Block, Call, Pause, Receive, Send
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
+from konductor_core.values.members import member_name
 from konductor_core.values.process import Owner
 from tests.flows.stage import Stage, nearly
 
@@ -279,7 +281,10 @@ def woken(*, claims: bool, after: float = 0.0, ttl_ms: int = 30 * SECOND) -> Sta
 
 def test_a_waiter_confirms_its_grant_by_a_renewal_on_the_connection_that_woke_it() -> None:
     stage = woken(claims=False)
-    assert (stage.at(Send).call.function, stage.at(Send).call.args) == (RENEW, ("a", 7, 30 * SECOND))
+    assert (stage.at(Send).call.function, stage.at(Send).call.args) == (
+        RENEW,
+        ("a", 7, 30 * SECOND, member_name(Owner())),
+    )
     stage.answer("sent")
     assert stage.at(Receive).sent == "sent"
     stage.answer(Answer(103.1, ["renewed", -1, "7", 30 * SECOND, 1], 0, 103.2))

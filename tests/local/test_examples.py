@@ -70,6 +70,13 @@ def test_no_query_meets_a_build_and_the_disk_bears_what_it_can(style: str, local
     assert len(re.findall(r"query\] (version|no index yet)", said)) == 4
 
 
+def test_each_release_is_deployed_and_tested_under_one_grant(local, k):
+    steps = re.findall(r"\] (deployed|tested) (v4.)", run_example(k, local, "staging-releases"))
+    assert [step for step, _ in steps] == ["deployed", "tested", "tested"] * 2
+    status = k.mutex("staging").status()
+    assert (status.counters["grants"], status.phase) == (2, "Unlocked")
+
+
 def test_a_vendor_never_refuses_a_call_of_pods_that_share_its_quota(local: Local, k: Konductor) -> None:
     said = run_example(k, local, "vendor-quota")
     assert said.count(" EUR") == 15

@@ -12,12 +12,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.permits import AcquireRequest, release_call
 from konductor_core.flows.steps import Call
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values.amounts import leased_object
 from konductor_core.values.identity import Kind
+from konductor_core.values.members import JobStamp
 from konductor_core.values.process import Owner
 
 if TYPE_CHECKING:
@@ -73,6 +75,7 @@ class Reply:
     retry_after_ms: int = -1
     share: int = 0
     cap: int = 0
+    winner: str = ""
 
     @property
     def granted(self) -> bool:
@@ -112,6 +115,16 @@ class Request:
 
     def cancel(self, reason: str = "cancelled") -> str:
         return str(self.bench.run(self.spec.cancel(reason))[0])
+
+    def leave(self, token: int | None = None) -> str:
+        """Release its leases as the member that it is."""
+        calls = [release_call(keys, self.holder, token, member=self.spec.member) for keys in self.spec.objects]
+        codes = [self.bench.run(call)[0] for call in calls]
+        return str(codes[0])
+
+    def renew(self, token: int, ttl_ms: int = -1) -> str:
+        """Renew its first lease as the member that it is."""
+        return str(self.bench.fcall("permit_renew", self.spec.key, self.holder, token, ttl_ms, self.spec.member)[0])
 
     def kill(self) -> None:
         """Let it be as if its process was killed."""
@@ -200,6 +213,14 @@ class Bench:
         owner = Owner(pod, UID if pod else "", "")
         ask = AcquireRequest(objects, tuple(wanted.values()), holder, ttl_ms=ttl_ms, priority=priority, owner=owner)
         return Request(self, ask)
+
+    def pod(self, name: str, holder: str, *objects: str, job: JobStamp | None = None, **terms: Any) -> Request:
+        """Return the request of a pod for `mutex/x`, or for other objects. Its uid is `uid-` and its name."""
+        keys = tuple(ObjectKeys(NAMESPACE, *leased_object(each)) for each in objects or ["mutex/x"])
+        owner = Owner(name, f"uid-{name}", "node")
+        return Request(
+            self, AcquireRequest(keys, (1,) * len(keys), holder, owner=owner, job=job or JobStamp(), **terms)
+        )
 
     def queue(self, *holders: str, permits: int = 1) -> list[Request]:
         """Return requests of these holders that all wait, in this order."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from konductor_core.values.durations import CLAIM_WINDOW, MAX_BYPASS, MEMORY_TTL, PROBE_WINDOW, WAITER_TTL
+from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT, MAX_BYPASS, MEMORY_TTL, PROBE_WINDOW, WAITER_TTL
 
 __all__ = ["Lease", "SemaphoreModel", "Wish"]
 
@@ -48,6 +48,7 @@ class Wish:
     aged: bool = False
     probe: tuple[str, int] | None = None
     answered: str = ""
+    followers: list[str] = field(default_factory=list)
 
 
 @dataclass
@@ -192,14 +193,21 @@ class SemaphoreModel:
 
     def _wait(self, ask: Wish) -> str:
         rival = next((wish for wish in self.queue if wish.holder == ask.holder and wish.id != ask.id), None)
-        if rival and (code := self._challenge(rival, ask.id)):
+        is_alike = rival is not None and rival.amount == ask.amount
+        if rival and not is_alike and (code := self._challenge(rival, ask.id)):
             return code
+        follows = rival and is_alike and self.now < rival.known_until - WAITER_TTL + HEARTBEAT + CLAIM_WINDOW
+        if rival and not follows:
+            del self.wishes[rival.id]
         mine = self.wishes.get(ask.id)
         if mine is None:
             mine = self._enter(ask, rival)
         elif mine.probe:
             mine.answered, mine.probe = mine.probe[0], None
         mine.known_until = self.now + WAITER_TTL
+        if rival and follows:
+            rival.followers.append(mine.id)
+            return "absent" if self.permits is None else "queued"
         if not mine.stands:
             mine.stands, mine.aged = True, mine.ages <= self.now
         self._serve(ask.id)
@@ -216,11 +224,11 @@ class SemaphoreModel:
             return "probing"
         return "probing" if self.now < rival.probe[1] + PROBE_WINDOW else ""
 
-    def _enter(self, ask: Wish, dead: Wish | None) -> Wish:
-        """Take the next place, or that of a dead waiter of the same holder."""
-        if dead:
-            del self.wishes[dead.id]
-            ask.place, ask.ages = dead.place, dead.ages
+    def _enter(self, ask: Wish, rival: Wish | None) -> Wish:
+        """Take the next place, or that of another waiter of the same holder."""
+        ask.followers = []
+        if rival:
+            ask.place, ask.ages = rival.place, rival.ages
         else:
             self.places += 1
             ask.place = self.places
@@ -262,7 +270,10 @@ class SemaphoreModel:
         self._notice()
         if holder in self.leases and self.leases[holder].request == request:
             del self.leases[holder]
-        self.wishes.pop(request, None)
+        gone = self.wishes.pop(request, None)
+        heirs = [self.wishes[each] for each in gone.followers if each in self.wishes] if gone and gone.stands else []
+        for heir in heirs[:1]:
+            heir.stands, heir.aged = True, heir.ages <= self.now
         self.cancelled[request] = self.now + MEMORY_TTL
         self._serve()
         return "cancelled"

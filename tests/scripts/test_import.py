@@ -32,7 +32,16 @@ SECOND = 1_000
 def remains(status: SemaphoreStatus) -> RecoveredPermits:
     """Return what a status tells of a semaphore."""
     leases = tuple(
-        RecoveredLease(each.holder, each.token, each.permits, each.since_ms, each.ttl_ms or 0, each.pod, each.uid)
+        RecoveredLease(
+            each.holder,
+            each.token,
+            each.permits,
+            each.since_ms,
+            each.ttl_ms or 0,
+            each.pod,
+            each.uid,
+            client=each.client,
+        )
         for each in status.holders
     )
     return RecoveredPermits(status.epoch, status.created_ms, leases)

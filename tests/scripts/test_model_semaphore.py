@@ -144,11 +144,11 @@ class SemaphoreMachine(ComparingMachine):
     def all_waiters_are_killed(self) -> None:
         self.model.gone.update(self.model.wishes)
 
-    @rule(pair=requests)
-    def challenge(self, pair: Pair) -> None:
+    @rule(pair=requests, amount=AMOUNTS)
+    def challenge(self, pair: Pair, amount: int) -> None:
         """Another process with the same holder asks until the probe has ended."""
         if self.exact:  # on a real server the probe's one second is too short to be sure of
-            other = self.a_request(pair[1].holder, pair[1].amount, pair[1].ttl, 0)
+            other = self.a_request(pair[1].holder, amount, pair[1].ttl, 0)
             self.wait(other)
             self.model.now += self.move(PROBE_WINDOW)
             self.wait(other)

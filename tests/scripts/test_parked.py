@@ -10,7 +10,7 @@ from konductor_core.errors import Impossible
 from konductor_core.flows import parked
 from konductor_core.storage import keys as layout
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT, PARKED_TTL, PROBE_WINDOW, WAITER_TTL
+from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT, PARKED_TTL, WAITER_TTL
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
 from tests.scripts.bench import NAMESPACE, Request
@@ -229,7 +229,7 @@ def test_another_pod_with_the_same_holder_waits_for_the_first_and_shares_its_lea
     second = Parked(bench, "b", holder="a")
     assert second.ask() == Code.PROBING
     outside = bench.ask("a")
-    assert (outside.wait().code, outside.wait().next_change_ms) == (Code.PROBING, PROBE_WINDOW)
+    assert outside.wait().code == Code.QUEUED
     assert bench.waiters() == ["a"]
     bench.k.semaphore("x").release("other")
     assert first.container().wait().granted

@@ -109,10 +109,10 @@ def test_asking_again_with_another_ttl_changes_what_a_renewal_gives(bench: Bench
     assert sem.renew("a").ttl_ms == 60_000
 
 
-def test_a_second_live_waiter_of_one_holder_is_refused(bench: Bench) -> None:
-    bench.semaphore(1).acquire(timeout=0, holder="other")
+def test_a_second_live_waiter_of_one_holder_for_another_amount_is_refused(bench: Bench) -> None:
+    bench.semaphore(2).acquire(2, timeout=0, holder="other")
     (first,) = bench.queue("a")
-    second = bench.ask("a")
+    second = bench.ask("a", 2)
     reply = second.wait()
     assert (reply.code, reply.next_change_ms) == (Code.PROBING, PROBE_WINDOW)
     assert first.messages() == ["probe"]
@@ -122,10 +122,10 @@ def test_a_second_live_waiter_of_one_holder_is_refused(bench: Bench) -> None:
 
 
 def test_a_dead_waiters_place_is_taken_over_after_the_probe(bench: Bench) -> None:
-    sem = bench.semaphore(1)
-    sem.acquire(timeout=0, holder="other")
+    sem = bench.semaphore(2)
+    sem.acquire(2, timeout=0, holder="other")
     bench.queue("a", "b")
-    second = bench.ask("a")
+    second = bench.ask("a", 2)
     assert second.wait().code == Code.PROBING
     bench.clock.advance(PROBE_WINDOW + 1)
     reply = second.wait()
@@ -151,9 +151,9 @@ def test_a_request_that_takes_a_place_over_gets_its_own_amount_and_ttl(bench: Be
 
 
 def test_a_waiter_whose_place_was_taken_over_learns_that_it_is_a_duplicate(bench: Bench) -> None:
-    bench.semaphore(1).acquire(timeout=0, holder="other")
+    bench.semaphore(2).acquire(2, timeout=0, holder="other")
     (first,) = bench.queue("a")
-    second = bench.ask("a")
+    second = bench.ask("a", 2)
     second.wait()
     bench.clock.advance(PROBE_WINDOW + 1)
     second.wait()

@@ -20,6 +20,7 @@ from koncli.terminated import TerminatedError
 from konductor_core.flows import presence
 from konductor_core.pods.annotations import RUN_DIRECTORY
 from konductor_core.values.durations import HOUR
+from konductor_core.values.process import Owner
 from konductor_sidecar import ready
 from konductor_sidecar._sync.ledger import Ledger
 from konductor_sidecar.keeper import RELEASE_TIMEOUT
@@ -37,13 +38,17 @@ TTL_SECONDS = 2
 TTL = f"{TTL_SECONDS}s"
 
 
+def in_pod(pod):
+    return pod.k.as_pod(owner=Owner("load-1", UID, "node-1"))
+
+
 def acquired(pod: Pod, ttl: str = TTL, **amounts: int) -> None:
     """Leave in the volume what the acquire container leaves there.
 
     The leases last an hour until their first renewal, so a keeper may take any time to start.
     """
     wanted = {f"semaphore/{name}": amount for name, amount in (amounts or {"load": 1}).items()}
-    leases = pod.k.acquire_all(wanted, ttl, holder="load-1")
+    leases = in_pod(pod).acquire_all(wanted, ttl, holder="load-1")
     with pod.server.client() as client:
         for name in wanted:
             keys = f"konductor:{{{pod.k.namespace}}}:{name.replace('/', ':')}"
@@ -259,7 +264,7 @@ def test_a_lease_that_is_lost_while_the_keeper_takes_it_over_is_noticed(pod: Pod
     pod.k.semaphore("load").release("load-1")
     volume, lost = Volume(str(pod.volume)), list[str]()
     volume.write("", "started")
-    ledger = Ledger(pod.k, volume, UID, lambda grant, _: lost.append(grant.object), lambda: None)
+    ledger = Ledger(in_pod(pod), volume, UID, lambda grant, _: lost.append(grant.object), lambda: None)
 
     def pause(frame: FrameType, event: str, _: object) -> None:
         """Let the loss come first, as on a busy node."""
@@ -297,7 +302,7 @@ def test_a_keeper_that_is_stopped_while_it_resumes_a_lease_gives_it_back(pod, du
     acquired(pod, "1h")
     volume = Volume(str(pod.volume))
     volume.write_grants([grant._replace(lost=True) for grant in volume.read_grants()])
-    ledger = Ledger(pod.k, volume, UID, lambda *_: None, lambda: None)
+    ledger = Ledger(in_pod(pod), volume, UID, lambda *_: None, lambda: None)
     ledger.adopt_all(queues=True)
 
     def stop(frame, event, _):
@@ -316,7 +321,7 @@ def test_a_keeper_that_is_stopped_while_it_resumes_a_lease_gives_it_back(pod, du
 
 def test_without_a_further_thread_the_keeper_gives_everything_back(pod: Pod) -> None:
     acquired(pod, "30s", load=1, gpu=2)
-    ledger = Ledger(pod.k, Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
+    ledger = Ledger(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
     ledger.adopt_all(queues=True)
     with full_of_threads():
         ledger.release_all(RELEASE_TIMEOUT)
@@ -327,7 +332,7 @@ def test_without_a_further_thread_the_keeper_gives_everything_back(pod: Pod) -> 
 def test_a_lease_without_an_end_is_confirmed_only_once_in_a_heartbeat(pod):
     pod.k.semaphore("load").define(permits=1, ttl="0")
     assert pod.run("acquire", "semaphore/load=1").code == 0
-    ledger = Ledger(pod.k, Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
+    ledger = Ledger(in_pod(pod), Volume(str(pod.volume)), UID, lambda *_: None, lambda: None)
     ledger.adopt_all(queues=True)
     ledger.held[0].checked_ms += HOUR
     before = renewals(pod)

@@ -36,7 +36,7 @@ local shift = tonumber(ARGV[1])
 local function text(number) return string.format('%.0f', number) end
 local moment_scores = {
   leases = true, ageing = true, arrivals = true, waiters = true, dirty = true, awaited = true, keys = true,
-  ends = true, wanted = true,
+  ends = true, wanted = true, holds = true,
 }
 local moment_fields = {
   'calm', 'watched', 'created', 'deadline', 'opened', 'failed', 'progress', 'since', 'aged', 'look', 'probed',
@@ -54,7 +54,12 @@ for _, key in ipairs(redis.call('KEYS', 'konductor:*')) do
       end
     end
   elseif kind == 'hash' then
-    for _, field in ipairs(moment_fields) do
+    local fields = {unpack(moment_fields)}
+    for _, field in ipairs(redis.call('HGET', key, 'shared') and redis.call('HKEYS', key) or {}) do
+      local has_end = string.match(field, '^member ') and redis.call('HGET', key, field) ~= '+inf'
+      fields[#fields + 1] = has_end and field or nil
+    end
+    for _, field in ipairs(fields) do
       local value = tonumber(redis.call('HGET', key, field) or '')
       if value and value > 0 then
         redis.call('HSET', key, field, text(value - shift))

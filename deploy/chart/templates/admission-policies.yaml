@@ -78,8 +78,10 @@ spec:
         operations: [UPDATE, DELETE]
         resources: [pods, pods/status]
   variables:
-    - name: stopsOnLoss
-      expression: oldObject.metadata.?annotations['konductor.io/on-lost'].orValue('').trim() in ['delete-pod', 'signal']
+    - name: mayBeStopped
+      expression: >-
+        oldObject.metadata.?annotations['konductor.io/on-lost'].orValue('').trim() in ['delete-pod', 'signal']
+        || oldObject.metadata.?annotations['konductor.io/acquire-mutex'].hasValue()
     - name: hasNotStarted
       expression: >-
         oldObject.status.?phase.orValue('') == 'Pending' || oldObject.status.?containerStatuses.orValue([]).exists(status,
@@ -105,22 +107,22 @@ spec:
       message: The controller may change nothing but the scheduling gates of a pod.
     - expression: >-
         request.operation == 'DELETE' || object.metadata.?annotations == oldObject.metadata.?annotations ||
-        (variables.stopsOnLoss && oldObject.metadata.annotations.all(name, name in object.metadata.annotations)
+        (variables.mayBeStopped && oldObject.metadata.annotations.all(name, name in object.metadata.annotations)
         && object.metadata.annotations.all(name, name == 'arrival.konductor.io/stopped'
         || oldObject.metadata.annotations[?name] == optional.of(object.metadata.annotations[name])))
-      message: The controller may change no annotation but arrival.konductor.io/stopped, of a pod that it deletes for on-lost.
+      message: The controller may change no annotation but arrival.konductor.io/stopped, of a pod that it may delete.
     - expression: >-
         request.operation == 'DELETE' ||
         oldObject.spec.?schedulingGates.orValue([]).all(gate, gate.name.startsWith('konductor.io/')
         || object.spec.?schedulingGates.orValue([]).exists(left, left.name == gate.name))
       message: The controller may remove no scheduling gates but its own.
     - expression: >-
-        request.operation != 'DELETE' || variables.stopsOnLoss ||
+        request.operation != 'DELETE' || variables.mayBeStopped ||
         (variables.hasNotStarted && oldObject.spec.?nodeName.orValue('') != ''
         && oldObject.metadata.?annotations.orValue({}).exists(name, name.startsWith('konductor.io/acquire-')))
       message: >-
-        The controller may delete no pods but those with the annotation konductor.io/on-lost=delete-pod or signal, and
-        those that acquire permits and have not started on their node.
+        The controller may delete no pods but those with the annotation konductor.io/on-lost=delete-pod or signal, those
+        with konductor.io/acquire-mutex, and those that acquire permits and have not started on their node.
 ---
 {{ include "konductor.policyBinding" (tuple . "controller" "konductor-controller-pods") }}
 ---

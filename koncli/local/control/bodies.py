@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
-from konductor_core.pods.annotations import LEASE_LOST, STOPPED
+from konductor_core.pods.annotations import LEASE_LOST, STOPPED, SUPERSEDED
 from konductor_core.values.durations import rfc3339
 from konductor_webhook.injection.environment import JOB_NAME, JOB_UID
 
@@ -60,12 +60,13 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
     ]
     exits = {failed.container.name: failed.exit.code} if failed and failed.exit else {}
     exits |= {name: code for name, code in pod.exits().items() if name in pod.spec.coordination.main_containers}
+    stopped = SUPERSEDED if pod.is_superseded else LEASE_LOST if pod.lost_lease else ""
     return {
         "metadata": {
             "name": pod.name,
             "namespace": pod.identity.namespace,
             "uid": pod.identity.uid,
-            "annotations": {**pod.spec.annotations, **({STOPPED: LEASE_LOST} if pod.lost_lease else {})},
+            "annotations": {**pod.spec.annotations, **({STOPPED: stopped} if stopped else {})},
             "ownerReferences": [] if is_bare else [{**job, "controller": True}],
             "creationTimestamp": _time(pod.started),
             "deletionTimestamp": _time(pod.ended or time.monotonic()) if pod.interrupted else None,

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.follow import Follower
 from konductor_core.errors import Denied, KonductorError, NotFound
+from konductor_core.flows.upkeep import reclaim
+from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -84,9 +86,10 @@ class RunObjects:
                 status = self._handle(listed).status()
                 found = (status, *(self._handle(listed).keys(KEYS).statuses if status.spec.keyed else ()))
                 for ref, holders in [(each.ref, getattr(each, "holders", ())) for each in found]:
-                    for holder in [each.holder for each in holders if each.uid == uid]:
-                        self._handle(ref).force_release(holder)
-                        lines.append(f"{self.namespaces.label(ref)}: released what {holder} still held")
+                    keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+                    for lease in [each for each in holders if any(user.uid == uid for user in each.users)]:
+                        self._client.driver.run(reclaim(keys, lease.holder, lease.token, uid))
+                        lines.append(f"{self.namespaces.label(ref)}: released what {lease.holder} still held")
         return lines
 
     def refresh(self) -> None:

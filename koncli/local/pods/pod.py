@@ -93,6 +93,8 @@ class Pod:
         """True if it was deleted because it lost a lease."""
         self.lost_lease = False
         """True if it was deleted or signalled for that reason."""
+        self.is_superseded = False
+        """True if it was deleted for a newer request at a mutex."""
         self.started: float | None = None
         self.ended: float | None = None
         self.containers = {each.name: ContainerRun(each) for each in spec.containers}

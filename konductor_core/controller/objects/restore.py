@@ -17,6 +17,7 @@ from konductor_core.controller.watches.view import moment_ms
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows import restore as recovery
 from konductor_core.flows import upkeep
+from konductor_core.flows.conflicts import Newest
 from konductor_core.flows.restore import (
     RecoveredBarrier,
     RecoveredGate,
@@ -27,6 +28,7 @@ from konductor_core.flows.restore import (
 from konductor_core.models import BarrierSpec, Check, GateSpec, LockSpec, SemaphoreSpec, WaitGroupSpec
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values.durations import to_ms, to_text
+from konductor_core.values.members import member_name
 from konductor_core.values.process import Owner
 
 if TYPE_CHECKING:
@@ -219,11 +221,15 @@ def _permits(status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec) -> tuple
             pod=Owner(each.get("pod", ""), within=each.get("within", "")).place,
             uid=each.get("uid", ""),
             node=each.get("node", ""),
+            client=each.get("client", ""),
+            is_hold=each.get("hold", False),
+            members=tuple(map(_member, each.get("members") or [])),
         )
         for each in status.get("holders") or []
     )
     missing = int(status.get("holdersTotal", 0)) - len(leases)
     losses = f"{missing} of its {missing + len(leases)} leases, which its status did not list, have ended"
+    stops = next((str(int(each["token"])) for each in status.get("holders") or [] if "supersededBy" in each), "")
     state = RecoveredPermits(
         status["epoch"],
         moment_ms(status["createdAt"]),
@@ -231,8 +237,13 @@ def _permits(status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec) -> tuple
         done_ms=_moment(status, "doneAt"),
         executor=status.get("completedBy", ""),
         result=status.get("result", ""),
+        newest=str(Newest(_moment(status, "newestAt"), status.get("newestUid", ""), stops, status.get("newest", ""))),
     )
     return state, losses if missing > 0 else ""
+
+
+def _member(member: Mapping[str, str]) -> str:
+    return member_name(Owner(*(member.get(name, "") for name in ("pod", "uid", "node"))), member.get("client", ""))
 
 
 def _named(status: Mapping[str, Any], field: str) -> tuple[tuple[str, int, str], ...]:

@@ -46,6 +46,7 @@ REASONS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "force-released": ("ForceReleased", WARNING, "the lease of {holder} was released by force, {detail}"),
     "restored": ("Restored", WARNING, "Redis had lost it, and it was restored from its status"),
     "reclaimed": ("Reclaimed", NORMAL, "the lease of {holder} was released: {detail}"),
+    "superseded": ("Superseded", NORMAL, "the holder {holder} was superseded by {detail}"),
 }
 """Reason, severity and text for each reported type of history event. A text must not begin with a name, because its
 first letter is capitalized."""

@@ -25,6 +25,7 @@ class Holding:
 
     Without a recorded uid the pod's name is guessed from the holder's. The uid of a waiter is only in Redis, unless the
     controller has asked for the pod. If a lease has a uid, the pod's name may be unknown and then is empty.
+    A lease that `is_shared` has a holding for each of its pods.
     """
 
     key: ObjectRef
@@ -33,6 +34,7 @@ class Holding:
     uid: str
     token: int = 0
     request: str = ""
+    is_shared: bool = False
 
     @property
     def is_nameless(self) -> bool:
@@ -42,7 +44,7 @@ class Holding:
     @property
     def is_shared_name(self) -> bool:
         """Tell if a later pod of the same name would have the same holder name, and so take over the lease."""
-        return _base_of(self.holder) == split_guest(self.holder)[1]
+        return not self.is_shared and _base_of(self.holder) == split_guest(self.holder)[1]
 
 
 def _base_of(holder: str) -> str:
@@ -102,17 +104,20 @@ class Holdings:
 
     def _found(self, key: ObjectRef, status: PermitStatus) -> frozenset[Holding]:
         leases = {
-            Holding(key, each.holder, self._pod_of(key, each, each.uid), each.uid, token=each.token)
+            Holding(key, each.holder, pod, user.uid, token=each.token, is_shared=bool(each.members))
             for each in status.holders
+            for user in each.users
+            for pod in [self._pod_of(key, each, user.pod, user.uid)]
+            if user.uid or not each.members
         }
         waits = {
-            Holding(key, each.holder, self._pod_of(key, each, uid), uid, request=each.request)
+            Holding(key, each.holder, self._pod_of(key, each, each.pod, uid), uid, request=each.request)
             for each in status.waiters
             for uid in [parked.pod_of(each.request)]
         }
         return frozenset(leases | waits)
 
-    def _pod_of(self, key: ObjectRef, entry: Holder | Waiter, uid: str) -> ObjectRef:
+    def _pod_of(self, key: ObjectRef, entry: Holder | Waiter, pod: str, uid: str) -> ObjectRef:
         """Return the pod of a lease or a request, without a name if only a search by its uid can find it.
 
         The namespace in a holder's name counts only where guests are expected. And there, a name without one may still
@@ -121,7 +126,7 @@ class Holdings:
         if uid in self.pods:
             return self.pods[uid]
         is_shared = self._is_shared(key.namespace)
-        name = entry.pod or ("" if uid else _base_of(entry.holder))
+        name = pod or ("" if uid else _base_of(entry.holder))
         if bool(entry.namespace) != is_shared and (uid or entry.namespace):
             return ObjectRef("Pod", key.namespace, "")
         return ObjectRef("Pod", entry.namespace or key.namespace, name)

@@ -82,8 +82,9 @@ class LostLeases:
         """Report until cancelled."""
         for key, resource in self._view.resources.items.items():  # seen by the replica that was active before
             for each in resource.status.get("holders") or []:
-                if key not in self._held.get(each.get("uid", ""), ()):
-                    self._hold(each.get("uid", ""), key, _Lease(each.get("holder", ""), each.get("token", 0)))
+                for uid in (member.get("uid", "") for member in each.get("members") or [each]):
+                    if key not in self._held.get(uid, ()):
+                        self._hold(uid, key, _Lease(each.get("holder", ""), each.get("token", 0)))
         await self._queue.run()
 
     def still_running(self) -> Counter[str]:
@@ -96,7 +97,8 @@ class LostLeases:
         if not isinstance(status, PermitStatus):
             return
         for each in sorted(status.holders, key=attrgetter("token")):
-            self._hold(each.uid, key, _Lease(each.holder, each.token, each.since_ms))
+            for user in each.users:
+                self._hold(user.uid, key, _Lease(each.holder, each.token, each.since_ms))
         known = self._objects.get(key)
         if known and known.created_ms != status.created_ms and len(status.holders) == status.holders_total:
             known.created_ms = status.created_ms

@@ -6,7 +6,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Failed, InvalidInput, Unavailable, WaitTimeout, WouldBlock
+from konductor_core.errors import Failed, InvalidInput, Superseded, Unavailable, WaitTimeout, WouldBlock
 from konductor_core.pods.annotations import ARRIVES
 
 if TYPE_CHECKING:
@@ -20,6 +20,7 @@ REASONS: Final = {
     WaitTimeout.exit_code: ("WaitTimedOut", "its wait has timed out"),
     WouldBlock.exit_code: ("WaitFailed", "its request was refused"),
     Failed.exit_code: ("WaitFailed", "what it waits for has failed"),
+    Superseded.exit_code: ("Superseded", "the onConflict of a mutex has ended its request"),
 }
 """The Event's reason for each exit code of an init container, and its text if the container has left no message."""
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import InvalidInput, KonductorError, NotShared, Unavailable
+from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, NotShared, Superseded, Unavailable
 from konductor_core.flows import parked
 from konductor_core.kube_client import ApiError, Scope
 from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
@@ -25,6 +25,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.durations import MINUTE, SECOND, about
 from konductor_core.values.guests import holder_in, not_shared
+from konductor_core.values.members import JobStamp
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,7 +40,7 @@ if TYPE_CHECKING:
     from konductor_core.pods.coordination import Coordination
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["PodPermits"]
+__all__ = ["TAKEN", "PodPermits"]
 
 log = logging.getLogger(__name__)
 
@@ -147,7 +148,8 @@ class PodPermits:
 
     def hear(self, namespace: str, uid: str) -> None:
         """Look at the request of a pod, because a message names it. Any pod of the namespace can send one."""
-        if (asker := self._asker(uid)) and asker.namespace == namespace and asker.state not in {Code.ABSENT, TAKEN}:
+        asker = self._asker(uid)
+        if asker and asker.namespace == namespace and asker.state != TAKEN and (asker.is_ready or not _asks(asker)):
             self._look(asker)
 
     def look_at_all(self) -> None:
@@ -234,6 +236,11 @@ class PodPermits:
             return
         except Unavailable:
             raise
+        except (Superseded, LeaseLost):  # only its own container can end with the exit code for that
+            await self._store.run(parked.cancel(asker.request, "abandoned"))
+            asker.state, asker.due = TAKEN, inf
+            self._on_news(asker.pod.key)
+            return
         except KonductorError as error:
             asker.due = self._now() + REFUSED
             await self._report(asker, "AcquireFailed", f"cannot acquire {asker.request.what}: {error}")
@@ -350,14 +357,17 @@ def _asker_for(pod: Pod) -> _Asker | None:
         wanted, home = pod.coordination, pod.key.namespace
         if not wanted.acquires:
             return None
+        hold = wanted.hold_holder(pod.job, pod.job_uid)
         request = parked.request_for(
             tuple(keys_of(each.ref(home)) for each in wanted.acquires),
             tuple(each.permits for each in wanted.acquires),
-            holder_in(wanted.acquire_namespace or home, home, wanted.holder_of(pod.key.name, pod.uid)),
+            holder_in(wanted.acquire_namespace or home, home, hold or wanted.holder_of(pod.key.name, pod.uid)),
             pod=pod.key.name,
             uid=pod.uid,
             ttl_ms=wanted.ttl_ms,
             priority=wanted.priority,
+            job=pod.stamp if pod.stamp.uid else JobStamp(pod.uid),
+            is_hold=bool(hold),
         )
     except InvalidInput as error:
         log.warning("%s: cannot be scheduled: %s", pod.key, error)

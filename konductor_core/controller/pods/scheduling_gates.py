@@ -14,7 +14,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.pod_permits import PodPermits
+from konductor_core.controller.pods.pod_permits import TAKEN, PodPermits
 from konductor_core.controller.watches.view import Pod
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
@@ -144,7 +144,7 @@ class SchedulingGates:
             if closed:
                 return await self._report_late(key, pod, closed)
             self.permits.ask(pod.uid)
-        if not acquires or state == Code.GRANTED:
+        if not acquires or state in {Code.GRANTED, TAKEN}:
             await self._remove_gate(key, pod)
         return None
 

@@ -12,10 +12,19 @@ from konductor_core.controller.watches.containers import Containers
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
 from konductor_core.models import SPECS
-from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, COORDINATED_LABEL, FALSE, MIRROR_LABEL, TRUE
+from konductor_core.pods.annotations import (
+    ACQUIRER,
+    CONNECTION_SECRET,
+    CONTROLLER,
+    COORDINATED_LABEL,
+    FALSE,
+    MIRROR_LABEL,
+    TRUE,
+)
 from konductor_core.pods.restarts import may_restart
 from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
+from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, moment_ms
 
 if TYPE_CHECKING:
@@ -135,6 +144,7 @@ class Pod:
     containers: Containers = field(default_factory=Containers)
     attempt: Attempt | None = None
     failed_wait: Exit = field(default_factory=Exit)
+    stamp: JobStamp = field(default_factory=JobStamp)
 
     @property
     def ended(self) -> bool:
@@ -174,6 +184,7 @@ class Pod:
             containers=Containers.of(body.get("status") or {}),
             attempt=Attempt.of(body),
             failed_wait=_failed_wait(body),
+            stamp=_stamp(spec),
         )
 
 
@@ -188,6 +199,13 @@ def _failed_wait(body: Mapping[str, Any]) -> Exit:
         ):
             return found
     return Exit()
+
+
+def _stamp(spec: Mapping[str, Any]) -> JobStamp:
+    """Return the Job as the pod's acquire container knows it."""
+    acquirers = (each for each in spec.get("initContainers") or () if each.get("name") == ACQUIRER)
+    variables = (each for container in acquirers for each in container.get("env") or ())
+    return JobStamp.parse(next((each.get("value") for each in variables if each.get("name") == JOB_STAMP), ""))
 
 
 def _is_connected(spec: Mapping[str, Any]) -> bool:

@@ -55,6 +55,16 @@ class AsyncLeases(Holdings[AsyncLease]):
             self._lost.set()
         return self._lost
 
+    @property
+    def superseded(self) -> asyncio.Event:
+        """Set once a newer request has asked the holder of one of them to stop."""
+        event: asyncio.Event = self.__dict__.setdefault("_superseded", asyncio.Event())
+        for lease in self:
+            lease._group_superseded = event  # noqa: SLF001 - our own
+            if lease.superseded.is_set():
+                event.set()
+        return event
+
     async def renew(self, ttl: Duration | None = None) -> Self:
         """Renew each lease. Raises `LeaseLost` if one is lost, or `Unavailable`, after all were tried."""
         errors = []

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.steps import Notify
     from konductor_core.handles._async.permits import AsyncAcquireOptions, AsyncGuardOptions
     from konductor_core.handles.async_lease import AsyncLease
-    from konductor_core.models import LeaseStatus, LockSpec, MutexStatus, RWMutexStatus
+    from konductor_core.models import LeaseStatus, LockSpec, MutexStatus, OnConflict, RWMutexStatus
     from konductor_core.values.durations import Duration
 
 __all__ = ["AsyncLockHandle", "AsyncMutex", "AsyncNamedLease", "AsyncRWMutex"]
@@ -32,6 +32,12 @@ T = TypeVar("T")
 
 EARLY: Final = 0.25
 """The fraction of the TTL that a leader has left to stop in when its lease cannot be renewed."""
+
+
+def _limits(ttl: Duration | None, max_bypass: Duration | None) -> dict[str, Any]:
+    """Return the fields of a spec for those of the two that are given."""
+    given = {} if ttl is None else {"ttl_ms": lease_ttl_ms(ttl, endless=True)}
+    return given if max_bypass is None else given | {"max_bypass_ms": limit_ms(max_bypass, what="max bypass")}
 
 
 class AsyncLockHandle(AsyncPermitHandle):
@@ -51,11 +57,9 @@ class AsyncLockHandle(AsyncPermitHandle):
 
         Raises `InvalidInput`, `Owned`.
         """
-        given: dict[str, Any] = {} if ttl is None else {"ttl_ms": lease_ttl_ms(ttl, endless=True)}
-        if max_bypass is not None:
-            given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
         spec = cast("type[LockSpec]", models.SPECS[self.kind])
-        return await self.define_spec(spec(**given, **keying(keyed=keyed, key_ttl=key_ttl)), labels, owner)
+        given = _limits(ttl, max_bypass) | keying(keyed=keyed, key_ttl=key_ttl)
+        return await self.define_spec(spec(**given), labels, owner)
 
     async def define_spec(
         self, spec: LockSpec | Mapping[str, object], labels: Mapping[str, str] | None = None, owner: str = "cli"
@@ -69,6 +73,25 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
 
     kind = Kind.MUTEX
 
+    async def define(
+        self,
+        ttl: Duration | None = None,
+        *,
+        on_conflict: OnConflict = "Queue",
+        max_bypass: Duration | None = None,
+        keyed: bool = False,
+        key_ttl: Duration | None = None,
+        labels: Mapping[str, str] | None = None,
+        owner: str = "cli",
+    ) -> Defined:
+        """Create the mutex, or update it. Raises `InvalidInput`, `Owned`.
+
+        `on_conflict` is what a request does that finds it held: with `Skip` it ends at once, with `KeepNewest` it ends
+        older waiters, and with `Replace` it also asks the holder to stop.
+        """
+        given = _limits(ttl, max_bypass) | keying(keyed=keyed, key_ttl=key_ttl)
+        return await self.define_spec(models.MutexSpec(on_conflict=on_conflict, **given), labels, owner)
+
     @acquiring
     async def lock(
         self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AsyncAcquireOptions]
@@ -76,7 +99,7 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         """Lock the mutex. A `timeout` of None waits without end, 0 tries once. A `ttl` of None is the mutex's.
 
         Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
-        arguments and the errors are those of `AsyncSemaphore.acquire`.
+        arguments and the errors are those of `AsyncSemaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
         """
         return await self._take(1, ttl, timeout, 0, options)
 

@@ -154,7 +154,7 @@ class AsyncPermitHandle(AsyncHandle):
         check_callback(on_lost, "on_lost")
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
         hold = Hold(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
-        hold.deadline = now + expires_in
+        hold.deadline, hold.member = now + expires_in, self._caller.member
         return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
 
     async def report_lost(self, holder: str, token: int, detail: str = "") -> None:
@@ -165,14 +165,15 @@ class AsyncPermitHandle(AsyncHandle):
     async def renew(
         self, holder: str | None = None, token: int | None = None, ttl: Duration | None = None
     ) -> AsyncLease:
-        """Renew a lease. A `ttl` of None keeps its TTL. Raises `LeaseLost`, `NotFound`."""
+        """Renew a lease for all its members. A `ttl` of None keeps its TTL. Raises `LeaseLost`, `NotFound`."""
         ttl_ms = None if ttl is None else self._caller.ttl_ms(ttl)
-        flow = partial(flows.permits.renew, holder=self.holder_name(holder), token=token, ttl_ms=ttl_ms)
+        holder, member = self.holder_name(holder), self._caller.member
+        flow = partial(flows.permits.renew, holder=holder, token=token, ttl_ms=ttl_ms, member=member)
         return AsyncLease(self._driver, await self._run(flow))
 
     async def release(self, holder: str | None = None, token: int | None = None) -> Released:
-        """Release the holder's lease, and return whether it was held, expired or not held. Raises `NotFound`."""
-        flow = partial(flows.permits.release, holder=self.holder_name(holder), token=token)
+        """End the holder's lease for all members; return if it was held, expired or not held. Raises `NotFound`."""
+        flow = partial(flows.permits.release, holder=self.holder_name(holder), token=token, member=self._caller.member)
         return await self._run(flow)
 
     async def force_release(self, holder: str) -> Released:

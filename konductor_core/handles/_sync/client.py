@@ -102,6 +102,15 @@ class Konductor:
         other.settings = self.settings._replace(namespace=check_namespace(namespace))
         return other
 
+    def as_pod(self, **terms: Any) -> Self:  # noqa: ANN401 - fields of `Caller`
+        """Return a client that is one member of its leases with all others of this pod or host that are like it.
+
+        That is for Konductor's own programs, which hold a lease from one process to the next.
+        """
+        other = copy(self)
+        other._caller = self._caller._replace(client="", **terms)  # noqa: SLF001 - our own
+        return other
+
     def _handle(self, handle: type[H], name: str, key: str | int | None) -> H:
         return handle(self.driver, self._caller, self._keys(handle.kind, check_name(name), key))
 

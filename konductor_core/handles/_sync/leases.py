@@ -56,6 +56,16 @@ class Leases(Holdings[Lease]):
             self._lost.set()
         return self._lost
 
+    @property
+    def superseded(self) -> threading.Event:
+        """Set once a newer request has asked the holder of one of them to stop."""
+        event: threading.Event = self.__dict__.setdefault("_superseded", threading.Event())
+        for lease in self:
+            lease._group_superseded = event  # noqa: SLF001 - our own
+            if lease.superseded.is_set():
+                event.set()
+        return event
+
     def renew(self, ttl: Duration | None = None) -> Self:
         """Renew each lease. Raises `LeaseLost` if one is lost, or `Unavailable`, after all were tried."""
         errors = []

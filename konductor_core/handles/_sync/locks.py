@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.steps import Notify
     from konductor_core.handles._sync.permits import AcquireOptions, GuardOptions
     from konductor_core.handles.lease import Lease
-    from konductor_core.models import LeaseStatus, LockSpec, MutexStatus, RWMutexStatus
+    from konductor_core.models import LeaseStatus, LockSpec, MutexStatus, OnConflict, RWMutexStatus
     from konductor_core.values.durations import Duration
 
 __all__ = ["LockHandle", "Mutex", "NamedLease", "RWMutex"]
@@ -33,6 +33,12 @@ T = TypeVar("T")
 
 EARLY: Final = 0.25
 """The fraction of the TTL that a leader has left to stop in when its lease cannot be renewed."""
+
+
+def _limits(ttl: Duration | None, max_bypass: Duration | None) -> dict[str, Any]:
+    """Return the fields of a spec for those of the two that are given."""
+    given = {} if ttl is None else {"ttl_ms": lease_ttl_ms(ttl, endless=True)}
+    return given if max_bypass is None else given | {"max_bypass_ms": limit_ms(max_bypass, what="max bypass")}
 
 
 class LockHandle(PermitHandle):
@@ -52,11 +58,9 @@ class LockHandle(PermitHandle):
 
         Raises `InvalidInput`, `Owned`.
         """
-        given: dict[str, Any] = {} if ttl is None else {"ttl_ms": lease_ttl_ms(ttl, endless=True)}
-        if max_bypass is not None:
-            given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
         spec = cast("type[LockSpec]", models.SPECS[self.kind])
-        return self.define_spec(spec(**given, **keying(keyed=keyed, key_ttl=key_ttl)), labels, owner)
+        given = _limits(ttl, max_bypass) | keying(keyed=keyed, key_ttl=key_ttl)
+        return self.define_spec(spec(**given), labels, owner)
 
     def define_spec(
         self, spec: LockSpec | Mapping[str, object], labels: Mapping[str, str] | None = None, owner: str = "cli"
@@ -70,13 +74,32 @@ class Mutex(LockHandle, GuardedHandle):
 
     kind = Kind.MUTEX
 
+    def define(
+        self,
+        ttl: Duration | None = None,
+        *,
+        on_conflict: OnConflict = "Queue",
+        max_bypass: Duration | None = None,
+        keyed: bool = False,
+        key_ttl: Duration | None = None,
+        labels: Mapping[str, str] | None = None,
+        owner: str = "cli",
+    ) -> Defined:
+        """Create the mutex, or update it. Raises `InvalidInput`, `Owned`.
+
+        `on_conflict` is what a request does that finds it held: with `Skip` it ends at once, with `KeepNewest` it ends
+        older waiters, and with `Replace` it also asks the holder to stop.
+        """
+        given = _limits(ttl, max_bypass) | keying(keyed=keyed, key_ttl=key_ttl)
+        return self.define_spec(models.MutexSpec(on_conflict=on_conflict, **given), labels, owner)
+
     def lock(
         self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AcquireOptions]
     ) -> Lease:
         """Lock the mutex. A `timeout` of None waits without end, 0 tries once. A `ttl` of None is the mutex's.
 
         Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
-        arguments and the errors are those of `Semaphore.acquire`.
+        arguments and the errors are those of `Semaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
         """
         return self._take(1, ttl, timeout, 0, options)
 

@@ -153,7 +153,7 @@ class PermitHandle(Handle):
         check_callback(on_lost, "on_lost")
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
         hold = Hold(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
-        hold.deadline = now + expires_in
+        hold.deadline, hold.member = now + expires_in, self._caller.member
         return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
 
     def report_lost(self, holder: str, token: int, detail: str = "") -> None:
@@ -162,14 +162,15 @@ class PermitHandle(Handle):
         self._run(lambda keys: flows.leases.report_lost(keys, holder, token, detail))
 
     def renew(self, holder: str | None = None, token: int | None = None, ttl: Duration | None = None) -> Lease:
-        """Renew a lease. A `ttl` of None keeps its TTL. Raises `LeaseLost`, `NotFound`."""
+        """Renew a lease for all its members. A `ttl` of None keeps its TTL. Raises `LeaseLost`, `NotFound`."""
         ttl_ms = None if ttl is None else self._caller.ttl_ms(ttl)
-        flow = partial(flows.permits.renew, holder=self.holder_name(holder), token=token, ttl_ms=ttl_ms)
+        holder, member = self.holder_name(holder), self._caller.member
+        flow = partial(flows.permits.renew, holder=holder, token=token, ttl_ms=ttl_ms, member=member)
         return Lease(self._driver, self._run(flow))
 
     def release(self, holder: str | None = None, token: int | None = None) -> Released:
-        """Release the holder's lease, and return whether it was held, expired or not held. Raises `NotFound`."""
-        flow = partial(flows.permits.release, holder=self.holder_name(holder), token=token)
+        """End the holder's lease for all members; return if it was held, expired or not held. Raises `NotFound`."""
+        flow = partial(flows.permits.release, holder=self.holder_name(holder), token=token, member=self._caller.member)
         return self._run(flow)
 
     def force_release(self, holder: str) -> Released:

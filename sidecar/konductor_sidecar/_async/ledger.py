@@ -76,8 +76,8 @@ class AsyncLedger:
         on_lost: Callable[[Grant, str], None],
         wake: Callable[[], None],
     ) -> None:
-        self.k = k
-        self.host = k
+        self.k = k.as_pod()
+        self.host = self.k
         """The client for semaphores, leases and locks, which may be in a shared namespace."""
         self.volume = volume
         self.entries: list[AsyncHeld] = []
@@ -195,10 +195,15 @@ class AsyncLedger:
         )
         self.entries.append(held)
 
+    async def _renew(self, grant: Grant) -> AsyncLease:
+        """Renew a lease for the pod's own TTL: other members may have another."""
+        renew = partial(self._handle(grant.object).renew, grant.holder, grant.token, grant.ttl_ms / 1000 or None)
+        return await in_time(CALL_TIMEOUT, renew)
+
     async def _confirm(self, grant: Grant) -> float:
         """Renew a lease and return the seconds until it expires: from the volume if Redis does not answer."""
         try:
-            renewed = await in_time(CALL_TIMEOUT, partial(self._handle(grant.object).renew, grant.holder, grant.token))
+            renewed = await self._renew(grant)
         except LeaseLost:
             return 0.0
         except (KonductorError, TimeoutError) as error:
@@ -301,7 +306,7 @@ class AsyncLedger:
             return False
         handle = self._handle(grant.object)
         try:
-            renewed = await in_time(CALL_TIMEOUT, partial(handle.renew, grant.holder, grant.token))
+            renewed = await self._renew(grant)
         except (LeaseLost, NotFound):
             return False
         if self.is_loss_final:

@@ -77,8 +77,8 @@ class Ledger:
         on_lost: Callable[[Grant, str], None],
         wake: Callable[[], None],
     ) -> None:
-        self.k = k
-        self.host = k
+        self.k = k.as_pod()
+        self.host = self.k
         """The client for semaphores, leases and locks, which may be in a shared namespace."""
         self.volume = volume
         self.entries: list[Held] = []
@@ -196,10 +196,15 @@ class Ledger:
         )
         self.entries.append(held)
 
+    def _renew(self, grant: Grant) -> Lease:
+        """Renew a lease for the pod's own TTL: other members may have another."""
+        renew = partial(self._handle(grant.object).renew, grant.holder, grant.token, grant.ttl_ms / 1000 or None)
+        return in_time(CALL_TIMEOUT, renew)
+
     def _confirm(self, grant: Grant) -> float:
         """Renew a lease and return the seconds until it expires: from the volume if Redis does not answer."""
         try:
-            renewed = in_time(CALL_TIMEOUT, partial(self._handle(grant.object).renew, grant.holder, grant.token))
+            renewed = self._renew(grant)
         except LeaseLost:
             return 0.0
         except (KonductorError, TimeoutError) as error:
@@ -302,7 +307,7 @@ class Ledger:
             return False
         handle = self._handle(grant.object)
         try:
-            renewed = in_time(CALL_TIMEOUT, partial(handle.renew, grant.holder, grant.token))
+            renewed = self._renew(grant)
         except (LeaseLost, NotFound):
             return False
         if self.is_loss_final:

@@ -145,6 +145,8 @@ class Leases:
         document |= {"token": grant.token, "ttl": to_text(lease.ttl_ms)}
         if lease.ttl_ms:
             document["expiresIn"] = to_text(int(lease.expires_in * 1000))
+        if lease.superseded_by:
+            document["supersededBy"] = lease.superseded_by
         return document
 
 

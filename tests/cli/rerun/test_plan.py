@@ -6,7 +6,8 @@ from koncli.rerun.jobs import PipelineJob
 from koncli.rerun.plan import Start, make_plan
 from koncli.rerun.victims import History
 from konductor_core.errors import Denied
-from konductor_core.models import GateStatus
+from konductor_core.models import GateStatus, MutexSpec
+from konductor_core.values.identity import Kind
 from konductor_core.work.schedules import SCHEDULED
 from tests.cli.rerun.given import (
     MINUTE,
@@ -23,6 +24,7 @@ from tests.cli.rerun.given import (
     waiter,
     waitgroup,
 )
+from tests.support.scenes import permits
 
 
 class Namespace:
@@ -287,3 +289,18 @@ def test_of_two_failed_jobs_of_such_a_cron_job_the_earlier_starts():
     assert (started(plan), plan.postponed) == ([earlier.name, other.name], [later.name])
     why = f"needs a rerun once job/{earlier.name} has ended: cronjob/n has concurrencyPolicy: Forbid"
     assert plan.left == {later.name: why}
+
+
+@pytest.mark.parametrize(
+    "script,pod,on_conflict,is_left",
+    [
+        ("work", pod_of(ended("konductor-acquire", 7)), "Skip", True),
+        ("koncli exec --mutex m -- work", pod_of(main=ended("main", 7)), "KeepNewest", True),
+        ("koncli exec --mutex m -- curl", pod_of(main=ended("main", 7)), "Queue", False),
+        ("curl", pod_of(main=ended("main", 7)), "Skip", False),
+    ],
+)
+def test_a_superseded_job_is_left_alone(script, pod, on_conflict, is_left):
+    mutex = permits(Kind.MUTEX, "m", spec=MutexSpec(on_conflict=on_conflict))
+    plan = Namespace(job_of("old", spec_of(script), pods=[pod]), mutex).plan("old")
+    assert (started(plan), "superseded" in plan.left.get("old", "")) == ([] if is_left else ["old"], is_left)

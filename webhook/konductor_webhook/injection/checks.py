@@ -148,7 +148,8 @@ def summary(wanted: Coordination) -> str:
         parts.append(f"waits for {', '.join(each.id for each in wanted.waits)}")
     if wanted.acquires:
         where = f" in namespace {wanted.acquire_namespace}" if wanted.acquire_namespace else ""
-        parts.append(f"holds {', '.join(_held(each) for each in wanted.acquires)}{where}")
+        until = {"": "", "job": " until its Job has ended"}.get(wanted.hold_until, f" until {wanted.hold_until}")
+        parts.append(f"holds {', '.join(_held(each) for each in wanted.acquires)}{where}{until}")
     for kind, verb in _ARRIVING.items():
         if there := [each.id for each in wanted.arrives if each.kind is kind]:
             parts.append(f"{verb} {', '.join(there)} on {wanted.arrive_on}")

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import CONNECTION_DIRECTORY, CONNECTION_SECRET, KEEPER, RUN_DIRECTORY
+from konductor_core.pods.annotations import ACQUIRER, CONNECTION_DIRECTORY, CONNECTION_SECRET, KEEPER, RUN_DIRECTORY
 from konductor_core.values import amounts
 from konductor_core.values.durations import to_text
 from konductor_core.values.names import LABEL_MAX
@@ -119,7 +119,7 @@ class Builder:
 
     A `user` of None leaves it to the image or the pod. `token` is that of `token_mounts`. An image without
     `is_current` may be of an earlier release, and gets none of the newer options. `app` has the names of the pod's own
-    containers.
+    containers. `hold` is the holder of its hold, if it has one.
     """
 
     wanted: Coordination
@@ -131,6 +131,7 @@ class Builder:
     token: Sequence[Json] = ()
     is_current: bool = True
     app: Sequence[str] = ()
+    hold: str = ""
 
     @property
     def hands_over(self) -> bool:
@@ -160,11 +161,13 @@ class Builder:
             args += ["--priority", str(wanted.priority)]
         if wanted.acquire_namespace:
             args += ["--namespace", wanted.acquire_namespace]
+        if self.hold:
+            args += ["--holder", self.hold, "--hold"]
         for wait in after:
             args += ["--after", wait.id, "forever" if wait.timeout_ms is None else to_text(wait.timeout_ms)]
         if self.hands_over:
             args += ["--hand-over"]
-        return self._container(f"{PREFIX}acquire", "acquire", *args)
+        return self._container(ACQUIRER, "acquire", *args)
 
     def keeper(self) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL, SCHEDULING_GATE, WORK, Annotation
+from konductor_core.values.members import JOB_STAMP
 from konductor_core.values.participants import COPY, VARIABLES
 from konductor_core.values.shapes import items, mapping, named
 from konductor_webhook.injection.placement import place
@@ -17,13 +18,13 @@ __all__ = ["MARKS", "as_copy"]
 MARKS: Final = (VARIABLES["name"], "KONDUCTOR_POD_UID")
 """The variables by which a container is known to come from an injected pod."""
 
-_ARRIVING: Final = frozenset({*ARRIVES.values(), Annotation.ARRIVE_ON, Annotation.ARRIVAL_ID})
+_OF_THE_WORK: Final = frozenset({*ARRIVES.values(), Annotation.ARRIVE_ON, Annotation.ARRIVAL_ID, Annotation.HOLD_UNTIL})
 
 
 def as_copy(pod: Json) -> Json:
     """Return a copy without Konductor's containers and scheduling gate, and unable to arrive; any other pod as it is.
 
-    It waits and acquires only if it has kept those annotations.
+    It waits and acquires only if it has kept those annotations, and joins no hold.
     """
     metadata, spec = mapping(pod, "metadata"), mapping(pod, "spec")
     annotations = mapping(metadata, "annotations", "metadata.")
@@ -42,10 +43,10 @@ def as_copy(pod: Json) -> Json:
             each for each in items(spec, "schedulingGates", "spec.") if each != {"name": SCHEDULING_GATE}
         ],
     }
-    kept = {name: value for name, value in annotations.items() if name not in _ARRIVING}
+    kept = {name: value for name, value in annotations.items() if name not in _OF_THE_WORK}
     return {**pod, "metadata": {**metadata, "annotations": kept}, "spec": {**spec, **changed}}
 
 
 def _marked(container: Json) -> Json:
-    own = [each for each in named(container, "env") if each["name"] not in {COPY, *VARIABLES.values()}]
+    own = [each for each in named(container, "env") if each["name"] not in {COPY, JOB_STAMP, *VARIABLES.values()}]
     return {**container, "env": [*own, {"name": COPY, "value": "true"}]}

@@ -21,6 +21,7 @@ from konductor_core.pods.annotations import (
     WORK,
     Annotation,
 )
+from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.values.participants import VARIABLES, participant_of
 from konductor_core.values.shapes import items, mapping, named, text, words
 
@@ -52,13 +53,21 @@ class PodJob:
 
     `completions` are None if unknown, and 0 for a work queue of several pods. `scheduled` is the time for
     which it was scheduled, in the zone of its CronJob, or the reason why there is none. `work` is the name that its
-    attempts share, if known. It `is_unread` if the API did not answer.
+    attempts share, if known. It `is_unread` if the API did not answer. `created_ms` is the creation of its first
+    attempt, and `rerun_ms` its own if it is a later one.
     """
 
     completions: int | None = None
     scheduled: datetime | str = "only pods of Jobs have a scheduled time"
     work: str = ""
     is_unread: bool = False
+    created_ms: int = 0
+    rerun_ms: int = 0
+
+    def stamp(self, uid: str) -> JobStamp:
+        """Return how new the Job with this uid is."""
+        time_ms = self.created_ms if isinstance(self.scheduled, str) else int(self.scheduled.timestamp()) * 1000
+        return JobStamp(uid, max(0, time_ms), self.rerun_ms)
 
 
 NO_JOB: Final = PodJob()
@@ -118,13 +127,15 @@ def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
     return {WORK: job.work or job_name or job_uid, **({POOL: "true"} if is_pool else {})}
 
 
-def environment(metadata: Json, wanted: Coordination) -> list[tuple[dict[str, Any], ...]]:
+def environment(metadata: Json, wanted: Coordination, job: PodJob = NO_JOB) -> list[tuple[dict[str, Any], ...]]:
     """Return the variables for all containers of a pod with its `work_annotations`, in groups of `with_missing`."""
     groups = [(variable,) for variable in _IDENTITY]
     if wanted.holder is not None:
         groups.append(({"name": "KONDUCTOR_HOLDER", "value": PLACEHOLDER.sub(r"$(KONDUCTOR_\1)", wanted.holder)},))
     if wanted.run:
         groups.append((_from_field("KONDUCTOR_RUN", f"metadata.annotations['{Annotation.RUN}']"),))
+    if uid := job_of(metadata)[1]:
+        groups.append(({"name": JOB_STAMP, "value": str(job.stamp(uid))},))
     return [*groups, _arrival(metadata)]
 
 

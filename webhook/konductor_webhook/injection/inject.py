@@ -49,6 +49,7 @@ from konductor_webhook.injection.environment import (
     CONNECTION,
     NO_JOB,
     environment,
+    job_of,
     plain_identity,
     uses_redis,
     with_missing,
@@ -131,13 +132,14 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
     plain = {name: value for name, value in plain.items() if name not in {WORK, POOL, STOPPED}}
     plain |= work_annotations(metadata, job)
-    variables = environment({**metadata, "annotations": plain}, wanted)
+    variables = environment({**metadata, "annotations": plain}, wanted, job)
     connected = _with_variables(spec, wanted, variables, defaults)
     if not wanted.asks:
         warned = tuple(f"konductor: {each}" for each in unknown_containers(wanted, spec))
         return Injection(_with(pod, plain, _with_volumes(connected)), wanted, warned)
     check_pod(wanted, spec)
     resources, raised = _resources(spec, wanted, defaults)
+    hold = wanted.hold_holder(*job_of(metadata))
     builder = Builder(
         wanted=wanted,
         defaults=defaults,
@@ -146,7 +148,9 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         user=user_of(wanted, spec, defaults.run_as_user),
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
-        is_current=wanted.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image),
+        is_current=bool(hold)
+        or (wanted.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
+        hold=hold,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
     )
     found = [*doubted, *warnings_about(wanted, spec)]

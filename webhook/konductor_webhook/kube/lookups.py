@@ -7,8 +7,17 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.values.shapes import mapping, named
+from konductor_core.work.attempts import moment_ms
 from konductor_core.work.jobs import size_of
-from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
+from konductor_core.work.schedules import (
+    FIRST_CREATED,
+    SCHEDULED,
+    cron_job_of,
+    first_created,
+    is_by_hand,
+    scheduled_time,
+    work_of,
+)
 from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.kube.repeats import repeated_work, scheduled_work
@@ -84,7 +93,14 @@ class Jobs:
             annotations = {**mapping(pod, "annotations"), **mapping(template, "annotations")}
             others = await self._cluster.jobs(namespace)
             work = repeated_work({**pod, "annotations": annotations}, scheduled, cron_job, others)
-        return PodJob(job["spec"].get("completions") or int(size_of(job["spec"]) == 1), scheduled, work)
+        first, is_rerun = first_created(metadata), FIRST_CREATED in mapping(metadata, "annotations")
+        return PodJob(
+            job["spec"].get("completions") or int(size_of(job["spec"]) == 1),
+            scheduled,
+            work,
+            created_ms=int(first.timestamp()) * 1000 if first else 0,
+            rerun_ms=moment_ms(metadata.get("creationTimestamp")) if is_rerun else 0,
+        )
 
 
 class Gates:

@@ -4,21 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 from time import monotonic
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.check import check_alone
 from konductor_core.errors import InvalidInput
+from konductor_core.models import BarrierSpec
 from konductor_core.pods.annotation_values import Values
 from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.coordination import Target
+from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
 from konductor_webhook.injection.limits import Limits, limits_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvited
+from konductor_webhook.validation.templates import retries_if_superseded
 
 if TYPE_CHECKING:
-    from konductor_core.pods.coordination import Coordination, Target
+    from konductor_core.pods.coordination import Coordination
     from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster
 
@@ -78,6 +83,17 @@ class Objects:
         except ApiError as error:
             log.warning("namespace %s: %s; its guests are admitted without a check", wanted.acquire_namespace, error)
 
+    async def check_hold(self, namespace: str, wanted: Coordination) -> None:
+        """Raise `InvalidInput` if the barrier of a hold might never end it. The acquire container checks that again."""
+        if not (end := HoldEnd.of(wanted.hold_until, namespace)):
+            return
+        flaw = ""
+        with suppress(ApiError, InvalidInput):
+            if document := await self._cluster.object(end.ref.parent):
+                flaw = BarrierSpec.from_dict(document.get("spec")).flaw_for_holds(end.ref.key)
+        if flaw:
+            raise InvalidInput(f"annotation {Annotation.HOLD_UNTIL}: {end.ref.parent.id} {flaw}")
+
     async def _existing(self, refs: list[ObjectRef]) -> set[ObjectRef]:
         documents = await asyncio.gather(*map(self._cluster.object, refs))
         return {ref for ref, document in zip(refs, documents, strict=True) if document}
@@ -85,6 +101,8 @@ class Objects:
     async def warnings(self, namespace: str, wanted: Coordination, workload: Json) -> list[str]:
         """Return a warning for each object that does not exist, or that cannot give the pods what they ask for."""
         named = {each.ref(namespace).parent: each for each in (*wanted.waits, *wanted.arrives, *wanted.acquires)}
+        if end := HoldEnd.of(wanted.hold_until, namespace):
+            named.setdefault(end.ref.parent, Target(Kind.BARRIER, end.ref.name, key="" if wanted.run else end.ref.key))
         documents: dict[ObjectRef, Json | None] = {}
 
         async def read(ref: ObjectRef) -> None:
@@ -103,6 +121,11 @@ class Objects:
         if specs and not any(found):
             said = check_alone(workload)
             found = [each for each in check_alone(workload, specs) if each not in said]
+        ending = [
+            ref for ref, each in documents.items() if mapping(each or {}, "spec").get("onConflict", "Queue") != "Queue"
+        ]
+        if ending and (remedy := retries_if_superseded(workload)):
+            found.append(f"{ending[0].id} has onConflict, and the Job would retry a superseded pod: {remedy}")
         return [each for each in found if each]
 
     @staticmethod

@@ -157,6 +157,7 @@ class Server:
         if self.objects is not None and verdict.wanted is not None:
             try:
                 await self.objects.check_sharing(request.namespace, verdict.wanted)
+                await self.objects.check_hold(request.namespace, verdict.wanted)
             except InvalidInput as error:
                 return Verdict(refusal=error.message)
         return verdict
@@ -198,9 +199,10 @@ class Server:
         wanted = coordination(where, request.object)
         try:
             await objects.check_sharing(request.namespace, wanted)
+            await objects.check_hold(request.namespace, wanted)
             found = await objects.warnings(request.namespace, wanted, {**request.object, "kind": where.kind})
         except InvalidInput as error:
-            if acquire_namespace(where, request.old) != wanted.acquire_namespace:
+            if not request.old or acquire_namespace(where, request.old) != wanted.acquire_namespace:
                 return Verdict(refusal=f"{'.'.join(where.template)}: {error.message}")
             found = [f"its new pods are refused: {error.message}"]
         return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {each}" for each in found)))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import errors
 from konductor_core.check.check import check_alone
-from konductor_core.errors import InvalidInput, KonductorError, quoted
+from konductor_core.errors import InvalidInput, KonductorError, Superseded, quoted
 from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import TemplateVariables
@@ -24,7 +24,16 @@ if TYPE_CHECKING:
     from konductor_core.values.shapes import Json
     from konductor_webhook.injection.containers import Defaults
 
-__all__ = ["TEMPLATES", "Template", "acquire_namespace", "coordination", "inspect", "is_known", "misplaced"]
+__all__ = [
+    "TEMPLATES",
+    "Template",
+    "acquire_namespace",
+    "coordination",
+    "inspect",
+    "is_known",
+    "misplaced",
+    "retries_if_superseded",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +72,9 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     scheduled = _ANY_TIME if where.kind.endswith("Job") else NO_JOB.scheduled
     variables = TemplateVariables(labels, annotations, scheduled)
     try:
-        plain = {**template, "metadata": {**metadata, "annotations": variables.replaced()}}
+        plain: dict[str, Any] = {**template, "metadata": {**metadata, "annotations": variables.replaced()}}
+        if where.kind.endswith("Job") and Annotation.HOLD_UNTIL in annotations:
+            plain["metadata"]["ownerReferences"] = [_ANY_JOB]
         injection = inject(plain, defaults)
     except InvalidInput as error:
         message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
@@ -96,6 +107,7 @@ def acquire_namespace(where: Template, document: Json) -> str:
 
 _ANY_TIME: Final = datetime(2000, 1, 1, tzinfo=UTC)
 """The scheduled time of Jobs that a template has not made yet."""
+_ANY_JOB: Final = {"kind": "Job", "name": "any", "uid": "any", "controller": True}
 
 
 def _is_made_by_another(document: Json) -> bool:
@@ -147,8 +159,8 @@ def _warnings(where: Template, wanted: Coordination, maker: Json) -> list[str]:
 
 _CODES: Final = frozenset(
     each.exit_code for each in vars(errors).values() if isinstance(each, type) and issubclass(each, KonductorError)
-)
-"""Exit codes of added containers that fail."""
+) - {Superseded.exit_code}
+"""Exit codes of added containers that fail. A rule for superseded pods is meant for them."""
 
 
 def _misjudged(job: Json) -> Iterator[str]:
@@ -171,6 +183,27 @@ def _misjudged(job: Json) -> Iterator[str]:
                 f"fail with {', '.join(map(str, sorted(matched)))}: add the app's containerName to its onExitCodes"
             )
 
+
+def retries_if_superseded(workload: Json) -> str:
+    """Return the remedy if a Job or CronJob would make new pods in place of a superseded one; else nothing."""
+    where = TEMPLATES.get(("batch", str(workload.get("kind"))))
+    if where is None:
+        return ""
+    job = _at(workload, where.maker)
+    rules = items(mapping(job, "podFailurePolicy", "spec."), "rules", "spec.podFailurePolicy.")
+    for rule in rules:
+        codes = mapping(rule, "onExitCodes", "spec.podFailurePolicy.rules.")
+        is_listed = isinstance(values := codes.get("values"), list) and Superseded.exit_code in values
+        if codes and not codes.get("containerName") and is_listed == (codes.get("operator") == "In"):
+            return ""
+    policy = (
+        "" if _at(workload, (*where.template, "spec")).get("restartPolicy") == "Never" else "restartPolicy Never and "
+    )
+    return f"add {policy}podFailurePolicy: {{rules: [{SUPERSEDED_RULE}]}}"
+
+
+SUPERSEDED_RULE: Final = f"{{action: FailJob, onExitCodes: {{operator: In, values: [{Superseded.exit_code}]}}}}"
+"""It names no container: the API server accepts only those of the template."""
 
 _KNOWN: Final = frozenset(Annotation)
 

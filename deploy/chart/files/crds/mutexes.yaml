@@ -79,6 +79,16 @@ spec:
                 type: string
                 pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              onConflict:
+                description: What a request does that finds the mutex held. With Queue, the default, it waits. With Skip it
+                  ends at once. With KeepNewest it waits, and ends all older waiters. With Replace it also asks the holder
+                  to stop.
+                type: string
+                enum:
+                - Queue
+                - Skip
+                - KeepNewest
+                - Replace
             x-kubernetes-validations:
             - rule: '!has(self.keyTTL) || self.keyed'
               message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
@@ -129,15 +139,25 @@ spec:
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
                   forever is no limit.
                 type: string
-              waiting: &id008
+              onConflict: &id008
+                description: What a request does that finds the mutex held. With Queue, the default, it waits. With Skip it
+                  ends at once. With KeepNewest it waits, and ends all older waiters. With Replace it also asks the holder
+                  to stop.
+                type: string
+                enum:
+                - Queue
+                - Skip
+                - KeepNewest
+                - Replace
+              waiting: &id009
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id009
+              holdersTotal: &id010
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id010
+              holders: &id011
                 description: The holders.
                 type: array
                 items:
@@ -186,7 +206,34 @@ spec:
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
-              waiters: &id011
+                    client:
+                      description: The ID of the client that has named this holder.
+                      type: string
+                    members:
+                      description: Those that share the lease, in place of its pod.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          pod:
+                            description: The pod, where known.
+                            type: string
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          node:
+                            description: The node of the pod.
+                            type: string
+                          client:
+                            description: The ID of the client, unless it is the pod itself.
+                            type: string
+                    hold:
+                      description: It outlasts its members, as konductor.io/hold-until asks.
+                      type: boolean
+                    supersededBy:
+                      description: The newer holder that has asked it to stop.
+                      type: string
+              waiters: &id012
                 description: The waiters.
                 type: array
                 items:
@@ -226,7 +273,25 @@ spec:
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
-              namespaces: &id012
+                    followers:
+                      description: The other members of the holder that wait with it.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          pod:
+                            description: The pod, where known.
+                            type: string
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          node:
+                            description: The node of the pod.
+                            type: string
+                          client:
+                            description: The ID of the client, unless it is the pod itself.
+                            type: string
+              namespaces: &id013
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -243,22 +308,32 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id013
+              counters: &id014
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              phase: &id014
+              newest: &id015
+                description: With onConflict, the holder of the newest request.
+                type: string
+              newestAt: &id016
+                description: The time of its Job, else that of the request.
+                type: string
+                format: date-time
+              newestUid: &id017
+                description: The uid of its Job or pod.
+                type: string
+              phase: &id018
                 type: string
                 enum:
                 - Unlocked
                 - Locked
                 description: Locked while it has a holder, else Unlocked.
-              holder: &id015
+              holder: &id019
                 type: string
                 description: The holder; absent if there is none.
-              token: &id016
+              token: &id020
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
@@ -275,15 +350,19 @@ spec:
                     keyed: *id005
                     keyTTL: *id006
                     maxBypass: *id007
-                    waiting: *id008
-                    holdersTotal: *id009
-                    holders: *id010
-                    waiters: *id011
-                    namespaces: *id012
-                    counters: *id013
-                    phase: *id014
-                    holder: *id015
-                    token: *id016
+                    onConflict: *id008
+                    waiting: *id009
+                    holdersTotal: *id010
+                    holders: *id011
+                    waiters: *id012
+                    namespaces: *id013
+                    counters: *id014
+                    newest: *id015
+                    newestAt: *id016
+                    newestUid: *id017
+                    phase: *id018
+                    holder: *id019
+                    token: *id020
               keysTotal:
                 type: integer
                 format: int64

@@ -182,6 +182,33 @@ spec:
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
+                    client:
+                      description: The ID of the client that has named this holder.
+                      type: string
+                    members:
+                      description: Those that share the lease, in place of its pod.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          pod:
+                            description: The pod, where known.
+                            type: string
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          node:
+                            description: The node of the pod.
+                            type: string
+                          client:
+                            description: The ID of the client, unless it is the pod itself.
+                            type: string
+                    hold:
+                      description: It outlasts its members, as konductor.io/hold-until asks.
+                      type: boolean
+                    supersededBy:
+                      description: The newer holder that has asked it to stop.
+                      type: string
               waiters: &id011
                 description: The waiters.
                 type: array
@@ -222,6 +249,24 @@ spec:
                     within:
                       description: The holder of the koncli exec around it, outside pods.
                       type: string
+                    followers:
+                      description: The other members of the holder that wait with it.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          pod:
+                            description: The pod, where known.
+                            type: string
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          node:
+                            description: The node of the pod.
+                            type: string
+                          client:
+                            description: The ID of the client, unless it is the pod itself.
+                            type: string
               namespaces: &id012
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array

@@ -63,13 +63,13 @@ class Ledger:
         self._job_pods: defaultdict[str, set[str]] = defaultdict(set)
         self._gone: dict[str, float] = {}
         self._namespaces: set[str] = set()
-        self._living: Table[ObjectRef, Job] = Table()
+        self.living: Table[ObjectRef, Job] = Table()
         self._tombstones: Table[ObjectRef, Tombstone] = Table()
-        self._job_watch = NamespaceReflectors(api, self._living, {"Job": Job.of})
+        self._job_watch = NamespaceReflectors(api, self.living, {"Job": Job.of})
         self._tombstone_watch = Reflector(api, Scope("ConfigMap", system, LABEL), self._tombstones, Tombstone.of)
         view.pods.listeners.append(self._pod_changed)
         view.resources.listeners.append(self._resource_changed)
-        self._living.listeners.append(self._job_changed)
+        self.living.listeners.append(self._job_changed)
         self._tombstones.listeners.append(self._tombstone_changed)
 
     async def run(self) -> None:
@@ -134,16 +134,17 @@ class Ledger:
     def _tombstone_changed(self, _key: ObjectRef, _before: Tombstone | None, after: Tombstone | None) -> None:
         deleted = None if after is None else after.deleted
         if isinstance(deleted, Job):
-            living = self._living.items.get(deleted.key)
+            living = self.living.items.get(deleted.key)
             self._put_job(living if living and living.uid == deleted.uid else deleted)
         elif deleted is not None:
             self._put_pod(deleted)
 
     def _resource_changed(self, key: ObjectRef, *_: object) -> None:
         if key.kind in ARRIVES:
-            self._watch(key.namespace)
+            self.watch(key.namespace)
 
-    def _watch(self, namespace: str) -> None:
+    def watch(self, namespace: str) -> None:
+        """Keep the Jobs of a namespace in `living` from now on."""
         if namespace not in self._namespaces:
             self._namespaces.add(namespace)
             self._job_watch.want("Job", self._namespaces)
@@ -167,13 +168,13 @@ class Ledger:
         self.pods.put(pod.uid, pod)
         if pod.job_uid:
             self._job_pods[pod.job_uid].add(pod.uid)
-            self._watch(pod.namespace)
+            self.watch(pod.namespace)
         for place, target in places_of(pod):
             self.places.setdefault(place.parent, {}).setdefault(place.key, {})[pod.uid] = target
             self.changed(place)
 
     def _put_job(self, job: Job) -> None:
-        job = replace(job, gone=self._note_presence(job.uid, self._living.items.get(job.key)))
+        job = replace(job, gone=self._note_presence(job.uid, self.living.items.get(job.key)))
         before = self.jobs.get(job.uid)
         self.jobs[job.uid] = job.after(before or job)
         if before is None or before.templates != job.templates:

@@ -91,7 +91,8 @@ class StuckPods:
                 statuses[ref] = status if isinstance(status, PermitStatus) else None
         except InvalidInput:
             return []
-        return [each for ref in refs if (each := statuses[ref]) and any(lease.uid == pod.uid for lease in each.holders)]
+        found = filter(None, map(statuses.get, refs))
+        return [each for each in found if any(user.uid == pod.uid for lease in each.holders for user in lease.users)]
 
     async def _limit_hold(self, stuck: _Stuck, pod: Pod, held: list[PermitStatus]) -> None:
         """Delete a pod that has been stuck for too long, if others wait for its permits or were refused them."""

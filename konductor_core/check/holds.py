@@ -1,0 +1,80 @@
+"""Holds until a barrier: the barrier must end them, and must not need others that wait for what they hold."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING
+
+from konductor_core.check.findings import finding
+from konductor_core.models import BarrierSpec
+from konductor_core.pods.annotations import Annotation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from konductor_core.check.findings import Finding, Search
+    from konductor_core.check.pipeline import Pipeline
+    from konductor_core.check.steps import Step
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["endless_holds", "held_across_waits", "members_of_holds", "orders_in_holds"]
+
+
+def members_of_holds(pipeline: Pipeline) -> dict[ObjectRef, dict[int, tuple[int, Step]]]:
+    """Return for each barrier that ends a hold its workloads, each with its acquire and the number of that step."""
+    found: dict[ObjectRef, dict[int, tuple[int, Step]]] = defaultdict(dict)
+    for at, workload in enumerate(pipeline.workloads):
+        for number, step in enumerate(workload.steps):
+            if step.until:
+                found[step.until][at] = number, step
+    return found
+
+
+def endless_holds(search: Search) -> Iterator[Finding]:
+    """Find holds whose barrier is not defined, or might never end them."""
+    pipeline = search.pipeline
+    for barrier, members in members_of_holds(pipeline).items():
+        spec = pipeline.objects.get(barrier.parent)
+        flaw = spec.flaw_for_holds(barrier.key) if isinstance(spec, BarrierSpec) else ""
+        if barrier.parent not in pipeline.objects:
+            flaw = "is defined by no manifest"
+        for workload in (pipeline.workloads[at] for at in members if flaw):
+            text = f"{workload.ref.id} holds until {barrier.parent.id}, which {flaw}"
+            yield finding(workload.part, (Annotation.HOLD_UNTIL,), text)
+
+
+def held_across_waits(search: Search) -> Iterator[Finding]:
+    """Find holds whose barrier needs a workload that is no member, and that waits for what they hold."""
+    pipeline, holds = search.pipeline, members_of_holds(search.pipeline)
+    free = search.reach() if holds else None
+    for named, members in holds.items():
+        spec = pipeline.objects.get(named.parent)
+        if free is None or not isinstance(spec, BarrierSpec):
+            continue
+        barrier = named if spec.keyed else named.parent
+        held = {ref: permits for _, step in members.values() for ref, permits in step.objects.items()}
+        first = next(iter(members))
+        if free.arrivals(barrier) < spec.needed:
+            continue
+        taken = search.reach(taken=(first, held), partners=members.keys())
+        if taken.arrivals(barrier) < spec.needed:
+            workload = pipeline.workloads[first]
+            stopped = [at for at, _ in pipeline.sources[barrier] if taken.done[at] < free.done[at]]
+            text = (
+                f"{workload.ref.id} holds {' and '.join(map(workload.name_of, held))} until {barrier.id}, where "
+                f"{pipeline.workloads[(stopped or [first])[0]].ref.id} cannot arrive meanwhile: give the same "
+                f"{Annotation.HOLD_UNTIL} to all that need it before"
+            )
+            yield finding(workload.part, (Annotation.HOLD_UNTIL,), text, certain=False)
+
+
+def orders_in_holds(search: Search) -> Iterator[tuple[int, Step, dict[ObjectRef, int]]]:
+    """Yield each workload and step that adds objects to a hold, with those that an earlier member has acquired."""
+    for members in members_of_holds(search.pipeline).values():
+        if len({frozenset(step.objects) for _, step in members.values()}) == 1:
+            continue
+        for first, (number, step) in members.items():
+            without = search.reach(passing={first: (number, 0)})
+            for at, (later, own) in members.items():
+                if at != first and without.done[at] < later:
+                    yield at, own, dict(step.objects)

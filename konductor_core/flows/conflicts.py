@@ -1,0 +1,54 @@
+"""`onConflict: Replace`: the holder of a mutex learns that a newer request has asked it to stop."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.errors import KonductorError, Unavailable
+from konductor_core.flows.steps import Clock, Command, Flow, Pause
+from konductor_core.values.durations import HEARTBEAT
+
+if TYPE_CHECKING:
+    from konductor_core.flows.permits import Hold
+
+__all__ = ["Newest", "await_winner"]
+
+LOOK: Final = 1.0
+"""Seconds between two looks at a mutex with `Replace`. Any other is looked at rarely: its spec may change."""
+
+
+class Newest(NamedTuple):
+    """The newest request of a mutex, as `lua/lib/newest.lua` stores it. It `stops` the lease with that token."""
+
+    time_ms: int = 0
+    work: str = ""
+    stops: str = ""
+    holder: str = ""
+
+    def __str__(self) -> str:
+        return " ".join(map(str, self)) if self.time_ms else ""
+
+    @classmethod
+    def parse(cls, text: str | None) -> Newest:
+        """Return the request in the field `latest`; an empty one for any other text."""
+        time, *rest = (text or "").split(" ", 3)
+        return cls(int(time), *rest) if len(rest) == 3 and time.isdecimal() and len(time) < 15 else cls()
+
+
+def await_winner(hold: Hold) -> Flow[str]:
+    """Return the holder that has asked a lease to stop. Return an empty text when told to stop, or after its end."""
+    pause = 0.0
+    while not (yield Pause(pause)) and not hold.reason and not hold.has_expired((yield Clock())):
+        try:
+            on_conflict, latest = yield Command(("HMGET", hold.keys.meta, "conflict", "latest"))
+        except KonductorError as error:
+            if not (isinstance(error, Unavailable) and error.passing):
+                break
+            pause = LOOK
+            continue
+        newest = Newest.parse(latest)
+        if on_conflict == "Replace" and newest.stops == str(hold.token):
+            return newest.holder
+        hold.may_be_replaced |= on_conflict == "Replace"
+        pause = LOOK if hold.may_be_replaced else HEARTBEAT / 1000
+    return ""

@@ -1,0 +1,115 @@
+"""The errors for requests that get neither permits nor a place in the queue."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from konductor_core.errors import (
+    AlreadyDone,
+    AlreadyWaiting,
+    Denied,
+    Impossible,
+    InvalidInput,
+    KonductorError,
+    LeaseLost,
+    Superseded,
+    WouldBlock,
+)
+from konductor_core.flows.objects import absent
+from konductor_core.storage.reply_codes import Code
+from konductor_core.values import durations
+from konductor_core.values.guests import guest_of, not_shared
+from konductor_core.values.identity import Kind
+from konductor_core.values.members import MEMBERS_LIMIT
+
+if TYPE_CHECKING:
+    from konductor_core.flows.requests import AcquireRequest, Reply
+
+__all__ = ["refusal", "superseded"]
+
+
+def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
+    """Return the error for a reply that is neither a grant nor a place in the queue."""
+    name = reply.object
+    if reply.code == Code.ABSENT:
+        return absent(request.named(name))
+    if reply.code == Code.DONE:
+        return AlreadyDone(f"{name} is done already", hint=f"koncli {name.replace('/', ' status ', 1)} says by whom")
+    if reply.code == Code.IMPOSSIBLE:
+        return _impossible(request, reply)
+    if reply.code in {Code.DUPLICATE, Code.CROWDED, Code.LOST}:
+        return _of_members(request, reply)
+    if reply.code == Code.FIXED:
+        return _fixed(request, name)
+    if reply.code == Code.ENDLESS:
+        return InvalidInput(
+            f"{name} has leases with ttl 0, and no pod is known whose end releases them",
+            hint="give a ttl, or insist with --force (force=True)",
+        )
+    return _denial(request, reply)
+
+
+def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
+    """Return the error for a valid request that gets no permits now."""
+    name, held = reply.object, f"{reply.usage}, {reply.waiting} waiting"
+    if reply.code == Code.UNINVITED:
+        host = request.objects[0].namespace
+        return not_shared(host, guest_of(request.holder, host))
+    if reply.code == Code.SUPERSEDED:
+        return superseded(name, request.holder, reply.winner)
+    if reply.code == Code.CANCELLED:
+        return Denied(f"the request for {name} was cancelled")
+    if reply.permits == 0:
+        held = f"paused (0 permits), {reply.waiting} waiting"
+    error = WouldBlock(f"{name} would block: {held}", hint="wait with a timeout above 0")
+    if reply.retry_after_ms >= 0:
+        error.retry_after = reply.retry_after_ms / 1000
+        error.hint = f"try again in {durations.about(reply.retry_after_ms)}, or {error.hint}"
+    return error
+
+
+def _fixed(request: AcquireRequest, name: str) -> Denied:
+    """Return the error for a holder that already has a lease of another size, which its kind cannot change."""
+    if len(request.objects) == 1 and request.objects[0].kind is Kind.RWMUTEX:
+        before, after = ("reads", "write") if request.permits[0] > 1 else ("writes", "read")
+        return Denied(
+            f"holder {request.holder} {before} {name} and asks to {after}: the mode of a lock cannot change",
+            hint="unlock it first, and check again afterwards: another holder may write in between",
+        )
+    return Denied(f"holder {request.holder} already holds {name} in another way", hint="release it first")
+
+
+def _impossible(request: AcquireRequest, reply: Reply) -> Impossible:
+    """Return the error for a request that exceeds the permits of an object, or those of each namespace."""
+    asked = max(n for o, n in zip(request.objects, request.permits, strict=True) if o.id == reply.object)
+    most, each = (reply.cap, " for each namespace") if 0 < reply.cap < reply.permits else (reply.permits, "")
+    return Impossible(f"{reply.object} has {most} permit{'s' if most > 1 else ''}{each}: {asked} can never be granted")
+
+
+def superseded(what: str, holder: str, winner: str) -> Superseded:
+    """Return the error for a holder that has lost to another at a mutex with `onConflict`."""
+    return Superseded(
+        f"{holder} is superseded at {what} by {winner or 'a newer request'}",
+        hint="the mutex's onConflict asks for this, so there is no need to try again",
+        winner=winner,
+    )
+
+
+def _of_members(request: AcquireRequest, reply: Reply) -> KonductorError:
+    """Return the error for a request that cannot join the other members of its holder."""
+    name, holder = reply.object, request.holder
+    if reply.code == Code.DUPLICATE:
+        what = name if request.objects[0].kind is Kind.ONCE else f"{name} with another request"
+        return AlreadyWaiting(
+            f"holder {holder} is already waiting for {what} in another process",
+            hint="give this one a holder of its own, or wait for the other",
+        )
+    if reply.code == Code.CROWDED:
+        return Denied(
+            f"holder {holder} has {MEMBERS_LIMIT} members at {name}, which is the limit",
+            hint="run fewer pods or processes under one holder at a time",
+        )
+    return LeaseLost(
+        f"{holder} has lost {name} since its first pod acquired it, and others may have held it meanwhile",
+        hint="check what they have changed; koncli rerun starts a new hold",
+    )

@@ -1,0 +1,162 @@
+"""A request for permits, the calls that make and cancel it, and the reply."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.errors import Denied, InvalidInput, NotFound, WaitTimeout
+from konductor_core.flows.steps import REPORTED, Call
+from konductor_core.flows.waiting import CLEANUP_TIMEOUT
+from konductor_core.storage import keys
+from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.values.identity import Kind
+from konductor_core.values.members import JobStamp, member_name
+from konductor_core.values.process import Owner, new_request_id
+
+if TYPE_CHECKING:
+    from konductor_core.storage.keys import ObjectKeys
+
+__all__ = ["AcquireRequest", "Reply"]
+
+ACQUIRE: Final = FUNCTIONS["permit_acquire"]
+CANCEL: Final = FUNCTIONS["permit_cancel"]
+
+OWN_TTL: Final = -1
+"""As a TTL argument: the object's own, which must not be endless."""
+
+OWN_TTL_OR_ENDLESS: Final = -2
+"""As a TTL argument: the object's own, which may be endless, because the lease ends with the holder's pod."""
+
+
+class AcquireRequest:
+    """One request for permits of one or more objects of a namespace, all or nothing.
+
+    `claims` says that the caller may begin with a claim, because a thread or task next to it will confirm it. The
+    `client` tells members in one pod or on one host apart. With `is_hold`, the leases outlast their members.
+    """
+
+    __slots__ = (
+        "_others",
+        "_tail",
+        "began",
+        "claims",
+        "head",
+        "holder",
+        "is_hold",
+        "is_waiting",
+        "key",
+        "member",
+        "objects",
+        "permits",
+        "request",
+    )
+
+    def __init__(
+        self,
+        objects: tuple[ObjectKeys, ...],
+        permits: tuple[int, ...],
+        holder: str,
+        *,
+        ttl_ms: int | None = None,
+        endless: bool = False,
+        priority: int = 0,
+        owner: Owner,
+        request: str = "",
+        began: float = 0.0,
+        client: str = "",
+        job: JobStamp = JobStamp(),  # noqa: B008 - immutable
+        is_hold: bool = False,
+    ) -> None:
+        self.objects = objects
+        self.permits = permits
+        self.holder = holder
+        self.claims = self.is_waiting = False
+        self.member, self.is_hold = member_name(owner, client), is_hold
+        self.request = request or new_request_id()
+        self.began = began
+        self.key = objects[0].meta
+        self.head = (self.request, holder)
+        own = OWN_TTL_OR_ENDLESS if endless else OWN_TTL
+        ttl = own if ttl_ms is None else ttl_ms
+        self._others: tuple[str, ...] = ()
+        self._tail: tuple[str | int, ...] = (priority, ttl, owner.place, owner.uid, owner.node, permits[0])
+        if len(objects) > 1:
+            self._others = tuple([each.id for each in objects[1:]])
+            self._tail += tuple([part for pair in zip(self._others, permits[1:], strict=True) for part in pair])
+        if client:
+            self._tail += ("client", client)
+        if job.uid and any(each.kind is Kind.MUTEX for each in objects):
+            self._tail += ("work", job.uid) if job.time_ms is None else ("work", job.uid, "time", job.time_ms)
+        if is_hold:
+            self._tail += ("hold", job.rerun_ms)
+
+    @property
+    def lists(self) -> tuple[str, ...]:
+        """The lists on which the waiter blocks: its own, and those that any waiter of an object may pop."""
+        return (keys.wake(self.objects[0].namespace, self.request), *[each.guard for each in self.objects])
+
+    @property
+    def what(self) -> str:
+        """The objects' names for messages: `semaphore/x`, or several with commas."""
+        return ", ".join(each.id for each in self.objects)
+
+    def named(self, name: str) -> ObjectKeys:
+        """Return the keys of the object that a reply names."""
+        return next(each for each in self.objects if each.id == name)
+
+    def call(self, mode: str, seconds: float = math.inf) -> Call:
+        """Return the call that queues, sends a heartbeat, or confirms a grant. `mode` is try, wait or must-exist."""
+        return Call(ACQUIRE, self.key, (*self.head, mode, *self._tail), REPORTED, seconds)
+
+    def cancel(self, reason: str) -> Call:
+        """Return the call that leaves every queue and releases what was granted."""
+        return Call(CANCEL, self.key, (*self.head, reason, *self._others), seconds=CLEANUP_TIMEOUT)
+
+    def undo(self, error: BaseException) -> Call | None:
+        """Return the call that cancels the request after an exception, unless Redis has refused the request."""
+        if isinstance(error, (Denied, NotFound, InvalidInput)) and not self.is_waiting:
+            return None
+        return self.cancel("timeout" if isinstance(error, WaitTimeout) else "cancelled")
+
+
+class Reply(NamedTuple):
+    """The reply to an acquire, without the leases of a grant."""
+
+    code: str
+    next_change_ms: int
+    object: str
+    position: int
+    waiting: int
+    in_use: int
+    permits: int
+    now_ms: str = ""
+    """The server's time of a reply to a waiter."""
+    retry_after_ms: int = -1
+    """Of a refused try: the time until enough starts have left the windows of its objects; -1 without a window."""
+    share: int = 0
+    cap: int = 0
+    """The permits that the holder's namespace uses, and the object's `maxPerNamespace`; 0 if it has none."""
+    winner: str = ""
+    """The holder that has superseded the request."""
+    sent: float = 0.0
+    """The moment of the boot clock just before the request was sent."""
+
+    def describe(self) -> str:
+        """Return the progress of a queued request."""
+        if self.permits == 0:
+            return f"{self.object} is paused (0 permits), position {self.position} in the queue"
+        return f"position {self.position} in the queue, {self.usage}"
+
+    @property
+    def usage(self) -> str:
+        """The usage of the object, in the words of its kind."""
+        kind = self.object.partition("/")[0]
+        if kind == Kind.ONCE.key:
+            return "it is running" if self.in_use else "it is not running"
+        if kind == Kind.SEMAPHORE.key:
+            share = f", {self.share}/{self.cap} by this namespace" if self.cap else ""
+            return f"{self.in_use}/{self.permits} permits in use{share}"
+        if kind == Kind.RWMUTEX.key and self.in_use:
+            return "1 writing" if self.in_use == self.permits else f"{self.in_use} reading"
+        return "it is held" if self.in_use else "it is free"

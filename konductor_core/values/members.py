@@ -1,0 +1,49 @@
+"""Members of leases: the pods and clients that hold one under the same name, and the Jobs that they work for."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from konductor_core.values.process import Owner
+
+__all__ = ["JOB_STAMP", "MEMBERS_LIMIT", "JobStamp", "member_name", "split_member"]
+
+MEMBERS_LIMIT: Final = 1_000
+"""The most members of one lease. `lua/lib/member_lists.lua` has the same."""
+
+JOB_STAMP: Final = "KONDUCTOR_JOB_STAMP"
+"""The variable in which the pod of a Job has its `JobStamp`."""
+
+
+def member_name(owner: Owner, client: str = "") -> str:
+    """Return the name under which Redis lists a member: a pod, or one client in a pod or on a host."""
+    return f"{owner.uid} {owner.node} {client} {owner.pod}"
+
+
+def split_member(name: str) -> dict[str, str]:
+    """Return the `uid`, `node`, `client` and `pod` in the name of a member."""
+    return dict(zip(("uid", "node", "client", "pod"), name.split(" ", 3), strict=False))
+
+
+class JobStamp(NamedTuple):
+    """A Job, as `onConflict` and holds see it.
+
+    `time_ms` is its scheduled time, else its creation; with 0 it is unknown, and with None that of the request counts.
+    `rerun_ms` is its creation if `koncli rerun` has made it, else 0.
+    """
+
+    uid: str = ""
+    time_ms: int | None = None
+    rerun_ms: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.uid} {self.time_ms} {self.rerun_ms}"
+
+    @classmethod
+    def parse(cls, text: str | None) -> JobStamp:
+        """Return the stamp in a variable; an empty one for any other text."""
+        uid, *times = (text or "").split(" ")
+        if len(times) == 2 and all(each.isascii() and each.isdigit() and len(each) < 16 for each in times):
+            return cls(uid, int(times[0]), int(times[1]))
+        return cls()

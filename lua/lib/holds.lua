@@ -1,0 +1,88 @@
+-- Holds: leases that outlast their pods, until a Job has ended or a barrier has opened. The controller renews and ends
+-- them. The namespace lists each until then, also when its lease is lost, so that no later pod acquires it again.
+-- The score of an entry is when the lease was last known to be held; it is negative once the hold was superseded.
+
+--@import journal: record
+--@import membership: membership
+--@import names: holds_key
+--@export holds
+
+local holds = {}
+
+do
+  local LIST_TTL = 604800000 -- a week after the last use of any hold
+
+  local function entry(object, holder)
+    return object.id .. '\n' .. holder
+  end
+
+  function holds.seen(object, holder)
+    return tonumber(call('ZSCORE', holds_key(), entry(object, holder)) or '')
+  end
+
+  function holds.note(object, holder, score)
+    call('ZADD', holds_key(), text(score), entry(object, holder))
+    call('PEXPIRE', holds_key(), LIST_TTL)
+  end
+
+  function holds.forget(object, holder)
+    call('ZREM', holds_key(), entry(object, holder))
+  end
+
+  -- Returns the lease that a hold has of an object, or nil.
+  function holds.lease_of(object, holder)
+    local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
+    local lease = is_live and membership.read(object, holder)
+    return lease and lease.hold and lease or nil
+  end
+
+  -- Makes a holder's lease that of a hold.
+  function holds.begin(object, holder)
+    local lease = membership.read(object, holder)
+    if not lease.hold then
+      membership.share(lease)
+      call('HSET', lease.key, 'hold', '1')
+      lease.hold = true
+      membership.settle(lease)
+    end
+    holds.note(object, holder, NOW)
+  end
+
+  -- Lets the lease of a hold end with its last member.
+  function holds.let_go(lease, why)
+    call('HDEL', lease.key, 'hold')
+    lease.hold = false
+    if not membership.settle(lease) then
+      record(lease.object, 'released', lease.holder, lease.token, '', why)
+    end
+  end
+
+  function holds.supersede(object, holder)
+    local lease = holds.lease_of(object, holder)
+    if lease then
+      holds.let_go(lease, 'its hold was superseded')
+    end
+    holds.note(object, holder, -NOW)
+  end
+
+  -- Returns why a request cannot continue its hold, and the object; nil if it can. `ask.hold` is the time at which its
+  -- Job was run again, or 0: after a loss, that starts a new hold.
+  function holds.objection(ask)
+    for _, item in ipairs(ask.items) do
+      local seen = holds.seen(item.object, ask.holder)
+      if seen and math.abs(seen) >= ask.hold and not holds.lease_of(item.object, ask.holder) then
+        return seen < 0 and SUPERSEDED or LOST, item.object
+      end
+    end
+    return nil
+  end
+
+  -- Returns the items of a request of which its hold has no lease yet; all if it lacks none.
+  function holds.lacking(ask)
+    local items = {}
+    for _, item in ipairs(ask.items) do
+      items[#items + 1] = not holds.lease_of(item.object, ask.holder) and item or nil
+    end
+    return #items > 0 and items or ask.items
+  end
+end

@@ -1,0 +1,48 @@
+-- Lists of members: those that share a lease, and those that wait behind one request. They are fields of that lease's
+-- or request's hash, so that they end with it, whichever release ends it.
+
+--@export MEMBER, MEMBERS_LIMIT, is_crowded, member_name, read_members, read_whole
+
+local MEMBER = 'member ' -- the beginning of such a field
+local MEMBERS_LIMIT = 1000
+local OTHER_FIELDS = 50
+local FIELDS_PER_STEP = 20
+
+-- Returns the name of a member. Outside pods, `pod` may be a slash and an outer holder, which is no part of it.
+local function member_name(pod, uid, node, client)
+  pod = pod and string.byte(pod) ~= 47 and pod or ''
+  return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
+end
+
+-- Returns all fields and values of a lease or request. Fails if it is something much larger.
+local function read_whole(key)
+  local count = call('HLEN', key)
+  if count > MEMBERS_LIMIT + OTHER_FIELDS then
+    error('WRONGTYPE ' .. key .. ' has more fields than a lease', 0)
+  end
+  STEPS = STEPS - math.floor(count / FIELDS_PER_STEP)
+  return weigh(call('HGETALL', key))
+end
+
+-- Returns the members in a hash, each with its `field`, `name` and `value`.
+local function read_members(key)
+  local fields, list = read_whole(key), {}
+  for i = 1, #fields, 2 do
+    if string.sub(fields[i], 1, #MEMBER) == MEMBER then
+      list[#list + 1] = {field = fields[i], name = string.sub(fields[i], #MEMBER + 1), value = fields[i + 1]}
+    end
+  end
+  return list
+end
+
+-- True if a hash has no room for a member, even without those for which `has_ended` is true. These are removed.
+local function is_crowded(key, name, has_ended)
+  if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
+    return false
+  end
+  local count = 0
+  for _, member in ipairs(read_members(key)) do
+    count = count + (has_ended(member) and 1 - call('HDEL', key, member.field) or 1)
+  end
+  return count >= MEMBERS_LIMIT
+end

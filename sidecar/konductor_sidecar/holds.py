@@ -1,0 +1,58 @@
+"""The acquire container of a pod with `hold-until: barrier/NAME` checks that barrier."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Final
+
+from koncli.output.formats import message
+from konductor_core.errors import BarrierFailed, NotFound, Unavailable, WaitTimeout
+from konductor_core.values.clock import boottime
+from konductor_core.values.holds import HoldEnd
+
+if TYPE_CHECKING:
+    from konductor_core.client import Konductor
+    from konductor_core.models import BarrierStatus
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["goes_on"]
+
+RETRY: Final = 1.0
+
+
+def goes_on(k: Konductor, holder: str, seconds: float | None) -> bool:
+    """Tell if the hold of a holder has not ended yet. Waits for a barrier that is missing, at most `seconds`.
+
+    Raises `BarrierFailed`, `WaitTimeout`, and `InvalidInput` for a barrier that might never end the hold.
+    """
+    end = HoldEnd.of(holder, k.namespace)
+    if end is None or end.uid:
+        return True
+    status = _await_barrier(k, end.ref, seconds)
+    if status.spec.keyed and not status.key:
+        return True
+    if status.phase == "Failed":
+        raise BarrierFailed(
+            f"{status.ref.id} has failed, and with it the hold of this run has ended: {status.reason}",
+            hint="koncli rerun starts a new hold",
+        )
+    if status.phase == "Open":
+        message(f"{status.ref.id} is open already, so the leases end with the pods that have them")
+    return status.phase == "Waiting"
+
+
+def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> BarrierStatus:
+    from konductor_core.flows.holds import barrier_of  # slow to import
+
+    began, told = boottime(), ""
+    while True:
+        try:
+            return k.driver.run(barrier_of(ref))
+        except (NotFound, Unavailable) as error:
+            if isinstance(error, Unavailable) and not error.passing:
+                raise
+            if seconds is not None and boottime() - began >= seconds:
+                raise WaitTimeout(f"the hold has no barrier: {error.message}", hint=error.hint) from None
+            if told != error.message:
+                message(f"waiting for the barrier that ends the hold: {(told := error.message)}")
+            time.sleep(RETRY)  # noqa: TID251 - the backoff between two attempts

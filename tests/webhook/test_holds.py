@@ -1,0 +1,93 @@
+"""`hold-until` and `onConflict` at admission."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from konductor_core.errors import InvalidInput
+from konductor_core.values.members import JOB_STAMP
+from konductor_webhook.injection.environment import PodJob
+from konductor_webhook.injection.inject import inject
+from tests.webhook.pods import DEFAULTS, JOB, admitted, named, pod
+from tests.webhook.serving import review
+from tests.webhook.test_references import api_with, warnings, webhook
+
+MUTEX = {"acquire-mutex": "m"}
+
+
+def of_job(annotations):
+    made = pod(annotations)
+    made["metadata"]["labels"] = {**JOB, "release": "a/b"}
+    return made
+
+
+@pytest.mark.parametrize(
+    "annotations,holder",
+    [
+        ({"hold-until": "job"}, "job/load/job-uid"),
+        ({"hold-until": "barrier/tested"}, "barrier/tested"),
+        ({"hold-until": "barrier/tested", "run": "v42"}, "barrier/tested/v42"),
+        ({"hold-until": "barrier/tested/$(label:release)", "run": "v42"}, "barrier/tested/a/b"),
+    ],
+)
+def test_the_acquire_container_gets_the_holder_of_the_hold(annotations, holder):
+    found = admitted(of_job({**MUTEX, **annotations})).pod
+    assert named(found, "konductor-acquire")["args"] == [
+        "acquire",
+        "mutex/m",
+        "--holder",
+        holder,
+        "--hold",
+        "--hand-over",
+    ]
+
+
+@pytest.mark.parametrize(
+    "annotations,error",
+    [
+        ({**MUTEX, "hold-until": "job"}, "is for the pods of a Job"),
+        ({**MUTEX, "hold-until": "tested"}, "use job or barrier/NAME"),
+        ({**MUTEX, "hold-until": "job, barrier/b"}, "use job or barrier/NAME"),
+        ({**MUTEX, "hold-until": "barrier/B"}, "name"),
+        ({**MUTEX, "hold-until": "barrier/$(label:x)"}, "is not in a key"),
+        ({**MUTEX, "hold-until": "barrier/b", "run": "x" * 250}, "with its key or run"),
+        ({**MUTEX, "hold-until": "barrier/b", "holder": "h"}, "leave out konductor.io/holder"),
+        ({"hold-until": "barrier/b"}, "has no effect alone"),
+    ],
+)
+def test_a_hold_without_a_meaning_is_refused(annotations, error):
+    sent = pod(annotations)
+    sent["metadata"]["labels"] = {"x": "b"}
+    with pytest.raises(InvalidInput, match=error):
+        inject(sent, DEFAULTS)
+
+
+@pytest.mark.parametrize(
+    "job,stamp",
+    [
+        (PodJob(1, datetime.fromtimestamp(60, UTC), created_ms=70_000, rerun_ms=90_000), "job-uid 60000 90000"),
+        (PodJob(1, "of a JobSet", created_ms=70_000), "job-uid 70000 0"),
+        (PodJob(is_unread=True), "job-uid 0 0"),
+    ],
+)
+def test_the_containers_of_a_job_know_how_new_it_is(job, stamp):
+    assert {"name": JOB_STAMP, "value": stamp} in named(inject(of_job(MUTEX), DEFAULTS, job).pod, "app")["env"]
+
+
+@pytest.mark.parametrize("path,kind", [("/validate", ("batch", "Job")), ("/mutate", ("", "Pod"))])
+async def test_a_barrier_without_a_timeout_is_refused(path, kind):
+    sent = pod({**MUTEX, "hold-until": "barrier/b"})
+    sent = {"metadata": {"name": "load"}, "spec": {"template": sent}} if kind[1] == "Job" else sent
+    async with webhook(api_with(barrier_b={"expected": 1})) as served:
+        response = await served.ask(path, review(sent, kind=kind))
+    assert "barrier/b has no timeout, so that a hold might last for ever" in response["status"]["message"]
+
+
+async def test_a_job_is_told_the_rule_that_spares_it_the_retries_of_a_loser():
+    api = api_with(mutex_m={"onConflict": "KeepNewest"})
+    (warning,) = await warnings(api, {**MUTEX, "hold-until": "job"})
+    assert warning.endswith("podFailurePolicy: {rules: [{action: FailJob, onExitCodes: {operator: In, values: [7]}}]}")
+    rule = {"action": "FailJob", "onExitCodes": {"operator": "In", "values": [7]}}
+    job = {"metadata": {"name": "load"}, "spec": {"template": pod(MUTEX), "podFailurePolicy": {"rules": [rule]}}}
+    async with webhook(api_with(mutex_m={"onConflict": "KeepNewest"})) as served:
+        assert "warnings" not in await served.ask("/validate", review(job, kind=("batch", "Job")))
