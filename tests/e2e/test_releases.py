@@ -37,7 +37,7 @@ def step(name, release, seconds, **more):
 
 def records(namespace):
     """Return release, step and token of each record of the pods that exist, in the order of their times."""
-    printed = namespace("logs", "-l", "job-name", "-c", "main", "--tail=-1", "--max-log-requests=50", check=False)
+    printed = namespace("logs", "-l", "job-name", "-c", "main", "--tail=-1", "--ignore-errors", check=False)
     rows = re.findall(r"^record (\S+) (\S+) (\S+) (\d+)$", printed, re.MULTILINE)
     return sorted((float(moment), *rest) for moment, *rest in rows)
 
