@@ -3,7 +3,7 @@
 --@import coming: coming
 --@import failing: failing
 --@import journal: record
---@import latch: begin_life, change, note_name, number, tell
+--@import latch: begin_life, change, is_whole, note_name, number, tell
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
 --@import notes: notes
@@ -28,7 +28,7 @@ local function arrived(object)
 end
 
 local function deadline(object)
-  local moment = number(object, 'deadline')
+  local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.phase == 'Waiting' and moment > 0 and moment or math.huge
 end
 
@@ -75,7 +75,7 @@ local function set_deadline(object, timeout)
     start = tonumber(first[2] or '')
   end
   start = start and math.max(start, number(object, 'reopened'))
-  change(object, 'deadline', timeout > 0 and start and text(start + timeout) or '')
+  change(object, 'deadline', timeout > 0 and start and not is_whole(object) and text(start + timeout) or '')
 end
 
 -- Starts the timeout of a barrier that its gang has left, once somebody waits again.

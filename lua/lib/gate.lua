@@ -1,7 +1,7 @@
 -- Evaluates gates. A manual override wins over the verdict of the conditions, which is final.
 
 --@import journal: broadcast, record
---@import latch: begin_life, change, number, tell
+--@import latch: begin_life, change, is_whole, number, tell
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
 --@export GATE, advance, ask, begin_epoch, deadline, decide, set_deadline, settle
@@ -10,12 +10,12 @@ local EVALUATION_REST = 1000
 
 -- The moment at which a gate fails if its conditions are still undecided, with or without a manual override.
 local function deadline(object)
-  local moment = number(object, 'deadline')
+  local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.verdict == 'Waiting' and moment > 0 and moment or math.huge
 end
 
 local function set_deadline(object)
-  local timeout = number(object, 'timeout')
+  local timeout = is_whole(object) and 0 or number(object, 'timeout')
   change(object, 'deadline', timeout > 0 and text(number(object, 'created') + timeout) or '')
 end
 

@@ -8,6 +8,12 @@
 --@import retries: memory_key, next_epoch, recall
 --@export answered, await_creation, begin_life, change, clear_fields, finish, latch, look_again, note_name, number
 --@export open_for, register, tell, tell_progress, unregister, waiting
+--@export is_whole
+
+-- True for a keyed object itself. Only its keys wait, open and fail.
+local function is_whole(object)
+  return object.keyed and not object.parent
+end
 
 local WATCHERS = 6
 local PROGRESS_INTERVAL = 1000
@@ -74,7 +80,7 @@ local function begin_life(object, phase, fields)
   change(object, 'created', text(NOW))
   change(object, 'phase', phase)
   clear_fields(object, fields)
-  if object.keyed and not object.parent then
+  if is_whole(object) then
     keys.end_all(object)
   end
 end

@@ -475,3 +475,12 @@ def test_a_request_that_is_refused_for_its_second_object_leaves_no_key_without_a
     with pytest.raises(InvalidInput):
         bench.k.acquire_all({"mutex/first/new": 1, second: 1}, timeout=0)
     assert -1 not in {bench.client.pttl(key) for key in bench.client.keys("*first/new*")}
+
+
+@pytest.mark.parametrize("kind,spec", [("barrier", 1), ("gate", ["job/migrate"])])
+def test_the_timeout_of_a_keyed_object_is_that_of_each_key_alone(bench, kind, spec):
+    whole = getattr(bench.k, kind)("x")
+    whole.define(spec, timeout="10s", keyed=True)
+    bench.clock.advance(11_000)
+    status = bench.k.driver.run(snapshots.glance(bench.keys("x", Kind.parse(kind))))
+    assert (status.phase, status.deadline_ms, status.next_change_ms) == ("Waiting", None, -1)

@@ -8,6 +8,7 @@ import pytest
 
 from konductor_webhook.admit import validate
 from konductor_webhook.review import Request, Verdict
+from konductor_webhook.validation.objects import check_object
 from tests.webhook.pods import DEFAULTS
 
 
@@ -129,3 +130,9 @@ def test_what_a_change_does_that_may_surprise_is_said(
 
 def test_a_change_outside_the_spec_is_allowed_even_with_an_invalid_spec() -> None:
     assert verdict("Semaphore", {"permits": -1}, {"permits": -1}) == Verdict()
+
+
+@pytest.mark.parametrize("kind,spec", [("Barrier", {"expected": 1}), ("Gate", JOB)])
+def test_an_edit_of_a_keyed_object_advises_no_reset_because_its_last_key_is_open(kind, spec):
+    old = {"spec": {**spec, "keyed": True, "timeout": "1h"}, "status": {"phase": "Open", "verdict": "Open"}}
+    assert check_object(kind, {"spec": {**old["spec"], "timeout": "2h"}}, old) == ()

@@ -1,5 +1,5 @@
-#!lua name=konductor_cf0620efba
-local LIBRARY = 'konductor_cf0620efba'
+#!lua name=konductor_493a928da6
+local LIBRARY = 'konductor_493a928da6'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4322,6 +4322,9 @@ local drop_listener, keep_listener, listening = lib.listeners.drop_listener, lib
   lib.listeners.listening
 local id_of, waiters_key = lib.names.id_of, lib.names.waiters_key
 local memory_key, next_epoch, recall = lib.retries.memory_key, lib.retries.next_epoch, lib.retries.recall
+local function is_whole(object)
+  return object.keyed and not object.parent
+end
 local WATCHERS = 6
 local PROGRESS_INTERVAL = 1000
 local PARTS = {
@@ -4377,7 +4380,7 @@ local function begin_life(object, phase, fields)
   change(object, 'created', text(NOW))
   change(object, 'phase', phase)
   clear_fields(object, fields)
-  if object.keyed and not object.parent then
+  if is_whole(object) then
     keys.end_all(object)
   end
 end
@@ -4459,7 +4462,7 @@ end
 lib.latch = {answered=answered, await_creation=await_creation, begin_life=begin_life, change=change,
   clear_fields=clear_fields, finish=finish, latch=latch, look_again=look_again, note_name=note_name,
   number=number, open_for=open_for, register=register, tell=tell, tell_progress=tell_progress,
-  unregister=unregister, waiting=waiting}
+  unregister=unregister, waiting=waiting, is_whole=is_whole}
 end
 do
 local broadcast, record = lib.journal.broadcast, lib.journal.record
@@ -5089,8 +5092,8 @@ do
 local coming = lib.coming.coming
 local failing = lib.failing.failing
 local record = lib.journal.record
-local begin_life, change, note_name, number, tell = lib.latch.begin_life, lib.latch.change,
-  lib.latch.note_name, lib.latch.number, lib.latch.tell
+local begin_life, change, is_whole, note_name, number, tell = lib.latch.begin_life, lib.latch.change,
+  lib.latch.is_whole, lib.latch.note_name, lib.latch.number, lib.latch.tell
 local latch_kind = lib.latch_lifecycle.latch_kind
 local end_waits = lib.listeners.end_waits
 local notes = lib.notes.notes
@@ -5107,7 +5110,7 @@ local function arrived(object)
   return call('ZCARD', object.arrivals)
 end
 local function deadline(object)
-  local moment = number(object, 'deadline')
+  local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.phase == 'Waiting' and moment > 0 and moment or math.huge
 end
 local function open(object)
@@ -5147,7 +5150,7 @@ local function set_deadline(object, timeout)
     start = tonumber(first[2] or '')
   end
   start = start and math.max(start, number(object, 'reopened'))
-  change(object, 'deadline', timeout > 0 and start and text(start + timeout) or '')
+  change(object, 'deadline', timeout > 0 and start and not is_whole(object) and text(start + timeout) or '')
 end
 local function resume_deadline(object)
   if object.state.phase == 'Waiting' and not object.state.deadline then
@@ -5850,17 +5853,17 @@ end)
 end
 do
 local broadcast, record = lib.journal.broadcast, lib.journal.record
-local begin_life, change, number, tell = lib.latch.begin_life, lib.latch.change, lib.latch.number,
-  lib.latch.tell
+local begin_life, change, is_whole, number, tell = lib.latch.begin_life, lib.latch.change, lib.latch.is_whole,
+  lib.latch.number, lib.latch.tell
 local latch_kind = lib.latch_lifecycle.latch_kind
 local end_waits = lib.listeners.end_waits
 local EVALUATION_REST = 1000
 local function deadline(object)
-  local moment = number(object, 'deadline')
+  local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.verdict == 'Waiting' and moment > 0 and moment or math.huge
 end
 local function set_deadline(object)
-  local timeout = number(object, 'timeout')
+  local timeout = is_whole(object) and 0 or number(object, 'timeout')
   change(object, 'deadline', timeout > 0 and text(number(object, 'created') + timeout) or '')
 end
 local function begin_epoch(object)

@@ -130,7 +130,7 @@ def _permits(permits: int, before: int | None) -> list[str]:
 def _barrier(spec: BarrierSpec, before: BarrierSpec, phase: object) -> list[str]:
     if spec.cyclic != before.cyclic:
         return ["cyclic changes: the barrier is reset and loses its arrivals"]
-    if phase in {"Open", "Failed"} and not spec.cyclic and spec != before:
+    if phase in {"Open", "Failed"} and not (spec.cyclic or spec.keyed) and spec != before:
         return [f"the barrier is {phase} already, and a change has no effect on that: use koncli barrier reset"]
     return []
 
@@ -138,6 +138,6 @@ def _barrier(spec: BarrierSpec, before: BarrierSpec, phase: object) -> list[str]
 def _gate(spec: GateSpec, before: GateSpec | None, verdict: object) -> list[str]:
     if not spec.conditions and (before is None or before.conditions):
         return ["no conditions: the gate can only be opened manually, with koncli gate open"]
-    if before is not None and verdict in {"Open", "Failed"} and spec != before:
+    if before is not None and verdict in {"Open", "Failed"} and not spec.keyed and spec != before:
         return [f"the gate is {verdict} already, and a change has no effect on that: use koncli gate reset"]
     return []
