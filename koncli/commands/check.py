@@ -10,7 +10,9 @@ import click
 from koncli.arguments.usage import Command
 from koncli.commands.apply import read_texts
 from koncli.output.formats import message
+from konductor_core.errors import InvalidInput
 from konductor_core.values.identity import API_VERSION
+from konductor_core.values.names import NAME_MAX, check_name
 
 if TYPE_CHECKING:
     from koncli.app import App
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
 
 EXIT_CODES: Final = {"never": 6, "unknown": 4}
 _OUR_VERSION: Final = f"write apiVersion: {API_VERSION}"
+_WORKLOAD_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
+_NAME_LENGTHS: Final = {"CronJob": 52, "Job": 63, **dict.fromkeys(("Deployment", "StatefulSet", "Pod"), NAME_MAX)}
 
 
 @click.command("check", cls=Command, example="koncli check examples/etl-pipeline")
@@ -62,7 +66,7 @@ def examine(parts: list[Part], namespace: str | None = None) -> Report:
     refused = [
         Finding(part.source, part.line, f"a cluster refuses {part.id}: {refusal}")
         for part in parts
-        if (refusal := review(part.body, Defaults(image=""), gates).refusal) is not None
+        if (refusal := _refused_name(part) or review(part.body, Defaults(image=""), gates).refusal)
     ]
     refused += [
         Finding(part.source, part.line_of("apiVersion"), f"{part.id} is for LogicIQ's Konductor: {_OUR_VERSION}")
@@ -70,3 +74,18 @@ def examine(parts: list[Part], namespace: str | None = None) -> Report:
         if is_of_other_group(part.body)
     ]
     return Report(tuple(refused)) if refused else check(Pipeline.read(parts, home_of(parts, namespace)))
+
+
+def _refused_name(part: Part) -> str:
+    """Return why the API server refuses the name of an object or a workload, or nothing."""
+    metadata, kind = part.body.get("metadata"), str(part.body.get("kind"))
+    is_ours = part.body.get("apiVersion") == API_VERSION
+    name = metadata.get("name") if isinstance(metadata, dict) else None
+    if name is None or not (is_ours or (kind in _NAME_LENGTHS and part.body.get("apiVersion") in _WORKLOAD_VERSIONS)):
+        return ""
+    try:
+        check_name(name, "metadata.name")
+    except InvalidInput as error:
+        return error.message
+    most = NAME_MAX if is_ours else _NAME_LENGTHS[kind]
+    return f"metadata.name has {len(name)} characters: use at most {most}" if len(name) > most else ""

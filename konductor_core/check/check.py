@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.check import holds, latches, locks, sharing
-from konductor_core.check.findings import Search
+from konductor_core.check import holds, latches, locks, runs, sharing
+from konductor_core.check.findings import TRIALS, Search
 from konductor_core.check.pipeline import Part, Pipeline
 from konductor_core.values.durations import MINUTE
 
@@ -36,6 +36,9 @@ _CAUSES: Final = (
 )
 """The searches, simple causes first: their objects are left out of the later ones."""
 
+_DOUBTS: Final = (runs.unkeyed, runs.without_key, runs.opens_early, runs.different_runs)
+"""The searches for slips in manifests that can work. They add warnings."""
+
 _SHORT: Final = MINUTE
 """A shorter timeout may pass before the pods of a pipeline have started."""
 
@@ -57,7 +60,8 @@ class Report:
 
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON of `koncli check`."""
-        return {"answer": self.answer, "findings": [each.to_dict() for each in self.findings]}
+        warnings = {"warnings": [*self.warnings]} if self.warnings else {}
+        return {"answer": self.answer, "findings": [each.to_dict() for each in self.findings], **warnings}
 
 
 def check(pipeline: Pipeline) -> Report:
@@ -65,7 +69,15 @@ def check(pipeline: Pipeline) -> Report:
     search = Search(pipeline)
     findings: Iterable[Finding] = [each for cause in _CAUSES for each in cause(search)]
     findings = tuple(sorted(set(findings)))
-    return Report(findings, fine=not findings and _surely_finishes(search), warnings=tuple(pipeline.warnings))
+    for doubt in _DOUBTS:
+        doubt(search)
+    warnings = [*dict.fromkeys(pipeline.warnings)]
+    if (untried := search.trials - TRIALS) > 0:
+        warnings.append(
+            f"warning: the limit of {TRIALS} orders of events was reached, so {untried} more were not tried, and "
+            "deadlocks over locks may be missing: correct what was found, or check fewer workloads together"
+        )
+    return Report(findings, fine=not findings and untried <= 0 and _surely_finishes(search), warnings=tuple(warnings))
 
 
 def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()) -> list[str]:

@@ -6,7 +6,8 @@ from collections import defaultdict
 from contextlib import suppress
 from dataclasses import dataclass, field
 from graphlib import CycleError, TopologicalSorter
-from typing import TYPE_CHECKING, Any
+from math import inf
+from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.check.reach import Assumed, Reach
 from konductor_core.gates.cycles import CycleSearch
@@ -18,6 +19,9 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Finding", "Search", "cycle_from", "finding", "without_dead_ends"]
+
+TRIALS: Final = 100
+"""Orders of events that one check tries out. Each takes as long as the rest of the check."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -51,6 +55,28 @@ class Search:
 
     pipeline: Pipeline
     explained: set[ObjectRef] = field(default_factory=set)
+    trials: int = 0
+    """How many orders of events were asked for."""
+    _unhindered: tuple[int, Reach] | None = None
+    _dependents: dict[int, set[int | ObjectRef]] = field(default_factory=dict)
+
+    @property
+    def unhindered(self) -> Reach:
+        """How far the workloads get in the best of all orders."""
+        if self._unhindered is None or self._unhindered[0] != len(self.explained):
+            self._unhindered = len(self.explained), self.reach()
+        return self._unhindered[1]
+
+    def trial(self, **assumed: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
+        """Return how far the workloads get in one order of events; after `TRIALS` of them, in the best one."""
+        self.trials += 1
+        return self.reach(**assumed) if self.trials <= TRIALS else self.unhindered
+
+    def dependents(self, at: int) -> set[int | ObjectRef]:
+        """Return the latches and workloads that may have to wait for a workload, directly or not."""
+        if at not in self._dependents:
+            self._dependents[at] = self.unhindered.affected_by([at])
+        return self._dependents[at]
 
     def reach(self, **assumed: Any) -> Reach:  # noqa: ANN401 - the fields of Assumed
         """Return how far the workloads get, apart from what is explained already."""
@@ -59,7 +85,7 @@ class Search:
 
 def cycle_from(start: ObjectRef, graph: Mapping[ObjectRef, Sequence[ObjectRef]]) -> CycleSearch:
     """Return the finished search for the shortest cycle through an object or a workload."""
-    search = CycleSearch(start, graph.get(start, ()))
+    search = CycleSearch(start, graph.get(start, ()), inf)
     while search.pending:
         found = search.next()
         search.add(found, graph.get(found, ()))

@@ -45,18 +45,23 @@ def endless_holds(search: Search) -> Iterator[Finding]:
 
 def held_across_waits(search: Search) -> Iterator[Finding]:
     """Find holds whose barrier needs a workload that is no member, and that waits for what they hold."""
-    pipeline, holds = search.pipeline, members_of_holds(search.pipeline)
-    free = search.reach() if holds else None
-    for named, members in holds.items():
-        spec = pipeline.objects.get(named.parent)
-        if free is None or not isinstance(spec, BarrierSpec):
+    pipeline = search.pipeline
+    askers: dict[ObjectRef, set[int]] = defaultdict(set)
+    for at, workload in enumerate(pipeline.workloads):
+        for ref in (ref for step in workload.steps if step.verb == "acquire" for ref in step.objects):
+            askers[ref].add(at)
+    for named, members in members_of_holds(pipeline).items():
+        free, spec = search.unhindered, pipeline.objects.get(named.parent)
+        if not isinstance(spec, BarrierSpec):
             continue
-        barrier = named if spec.keyed else named.parent
+        barrier, first = named if spec.keyed else named.parent, next(iter(members))
         held = {ref: permits for _, step in members.values() for ref, permits in step.objects.items()}
-        first = next(iter(members))
-        if free.arrivals(barrier) < spec.needed:
+        arriving = {at for at, _ in pipeline.sources.get(barrier, ())}
+        others = (at for ref in held for at in askers[ref] if at not in members)
+        is_needed = any(at in arriving or not arriving.isdisjoint(search.dependents(at)) for at in others)
+        if not is_needed or free.arrivals(barrier) < spec.needed:
             continue
-        taken = search.reach(taken=(first, held), partners=members.keys())
+        taken = search.trial(taken=(first, held), partners=members.keys())
         if taken.arrivals(barrier) < spec.needed:
             workload = pipeline.workloads[first]
             stopped = [at for at, _ in pipeline.sources[barrier] if taken.done[at] < free.done[at]]
@@ -74,7 +79,7 @@ def orders_in_holds(search: Search) -> Iterator[tuple[int, Step, dict[ObjectRef,
         if len({frozenset(step.objects) for _, step in members.values()}) == 1:
             continue
         for first, (number, step) in members.items():
-            without = search.reach(passing={first: (number, 0)})
+            without = search.trial(passing={first: (number, 0)})
             for at, (later, own) in members.items():
                 if at != first and without.done[at] < later:
                     yield at, own, dict(step.objects)

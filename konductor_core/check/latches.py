@@ -138,7 +138,7 @@ def cycles(search: Search) -> Iterator[Finding]:
     graph = without_dead_ends(graph)
     reported: set[ObjectRef] = set()
     for at, workload in enumerate(search.pipeline.workloads):
-        if reach.done[at] >= workload.ready or workload.ref in reported:
+        if reach.done[at] >= workload.ready or reported.issuperset(graph.get(workload.ref, ())):
             continue
         found = cycle_from(workload.ref, graph)
         if not found.cycle or reported & {*found.cycle}:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from functools import cache
 from typing import TYPE_CHECKING
 
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
@@ -112,9 +113,9 @@ def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, perm
         for place, step, wanted, amount in _acquires(workload) if other != at else ():
             if wanted != ref or amount <= room - taken:
                 continue
-            if number and search.reach(passing={other: (place, workload.pods - 1)}).done[at] < number:
+            if _stops_before(search, at, number, other, (place, workload.pods - 1)):
                 continue  # the holder starts only when all of these pods have had their turn
-            if place and amount > room - permits and search.reach(passing={at: (number, 0)}).done[other] < place:
+            if amount > room - permits and _stops_before(search, other, place, at, (number, 0)):
                 text = f"{holds(workload)}, and {workload.ref.id} needs it after that has started"
                 yield finding(workload.part, (ref.name,), text, certain=step.sure)
             else:
@@ -125,24 +126,34 @@ def _kept_from_others(search: Search, ref: ObjectRef, at: int, number: int, perm
         yield finding(late[0].part, (ref.name,), text, certain=False)
 
 
+def _stops_before(search: Search, at: int, number: int, other: int, passing: tuple[int, int]) -> bool:
+    """Tell if a workload cannot get to a step while only so many pods of another get past one of theirs."""
+    depends = number and at in search.dependents(other)
+    return (search.trial(passing={other: passing}) if depends else search.unhindered).done[at] < number
+
+
 def held_while_waiting(search: Search) -> Iterator[Finding]:
     """Find permits that pods hold while they wait for others that need them first."""
-    free = search.reach()
+    free = search.unhindered
     askers: dict[ObjectRef, dict[int, set[int]]] = defaultdict(lambda: defaultdict(set))  # by the permits asked
     for at, workload in enumerate(search.pipeline.workloads):
         for _, _, ref, permits in _acquires(workload):
             askers[ref][permits].add(at)
 
-    def is_in_the_way(at: int, ref: ObjectRef, permits: int) -> bool:
+    @cache
+    def behind(ref: ObjectRef, asked: int) -> set[int | ObjectRef]:
+        return free.affected_by(askers[ref][asked])
+
+    def is_in_the_way(at: int, awaited: ObjectRef, ref: ObjectRef, permits: int) -> bool:
         left = share(search.pipeline, ref) - permits
-        return any(asked > left and who != {at} for asked, who in askers[ref].items())
+        return any(n > left and who != {at} and awaited in behind(ref, n) for n, who in askers[ref].items())
 
     partners = {at: members.keys() for members in members_of_holds(search.pipeline).values() for at in members}
     for at, workload in enumerate(search.pipeline.workloads):
         for number, step, held in _holding(workload):
-            if step.verb != "wait" or not any(is_in_the_way(at, *each) for each in held.items()):
-                continue  # each search below takes as long as the whole check
-            if free.done[at] > number >= search.reach(taken=(at, held), partners=partners.get(at, ())).done[at]:
+            if step.verb != "wait" or not any(is_in_the_way(at, step.ref, *each) for each in held.items()):
+                continue
+            if free.done[at] > number >= search.trial(taken=(at, held), partners=partners.get(at, ())).done[at]:
                 names = " and ".join(map(workload.name_of, held))
                 awaited = workload.name_of(step.ref)
                 text = f"{workload.ref.id} holds {names} while it waits for {awaited}, for which others need it"

@@ -116,7 +116,7 @@ class Workload:
     `at_once` of them run together. An `endless` workload never ends; it is up when `needed` pods have done the first
     `ready` steps. With `renewed`, the pod that replaces a failed one arrives again. An update of an `overlapping` one
     ends the last `needed` old pods only when new ones are ready. `host` is its `acquire-namespace`. Its own namespace
-    is a guess unless it is `placed`.
+    is a guess unless it is `placed`. `run_pattern` is its annotation `run` as written, and `run` one value of that.
     """
 
     ref: ObjectRef
@@ -132,6 +132,8 @@ class Workload:
     deadline_ms: int | None = None
     host: str = ""
     placed: bool = True
+    run: str = ""
+    run_pattern: str = ""
 
     @property
     def hosts(self) -> set[str]:
@@ -160,7 +162,7 @@ class Pipeline:
     opaque: set[str] = field(default_factory=set)
     """The names in the texts of programs that may use objects through the library, their arguments and variables."""
     warnings: list[str] = field(default_factory=list)
-    """Keys that may be slips, and fields without effect, each with its place."""
+    """What may be a slip although it can work, each with its place."""
 
     @classmethod
     def read(cls, parts: Iterable[Part], home: str | None = None) -> Pipeline:
@@ -219,7 +221,8 @@ class Pipeline:
             name = word[: NAME_MAX + 1]
             self.opaque |= {name, *(name[:at] for at, each in enumerate(name) if each == ".")}
 
-    def _warn(self, part: Part, word: str, texts: Iterable[str]) -> None:
+    def warn(self, part: Part, word: str, texts: Iterable[str]) -> None:
+        """Note warnings at the line of a document that has a word."""
         self.warnings += [f"{part.source}:{part.line_of(word)}: warning: {each}" for each in texts]
 
     def _add(self, part: Part, namespace: str) -> None:
@@ -231,7 +234,7 @@ class Pipeline:
                 return
             ref = ObjectRef(manifest.kind, namespace, manifest.name)
             self.objects[ref], self.parts[ref] = manifest.spec, part
-            self._warn(part, "spec", manifest.spec.warnings(body.get("spec")))
+            self.warn(part, "spec", manifest.spec.warnings(body.get("spec")))
             return
         metadata = _mapping(body, "metadata")
         ref = ObjectRef(
@@ -252,7 +255,7 @@ class Pipeline:
         if wanted.api:
             self._note_opaque()
         steps = tuple(replace(step, run=wanted.run) for step in (*first, *apps, *added.end))
-        self._warn(part, PROGRAM, [step.word for step in steps if step.verb == "doubted"])
+        self.warn(part, PROGRAM, [step.word for step in steps if step.verb == "doubted"])
         deadlines = [_whole(each, "activeDeadlineSeconds", 0) for each in (maker, spec)]
         if wanted.wait_mode == "schedule":
             del deadlines[1]  # it counts from when the pod is scheduled
@@ -263,6 +266,8 @@ class Pipeline:
             ready=len(first) if endless else len(steps),
             endless=endless,
             host=wanted.acquire_namespace,
+            run=wanted.run,
+            run_pattern=str(_annotations(template).get(Annotation.RUN, "")),
             deadline_ms=min((each * SECOND for each in deadlines if each), default=None),
             **_numbers(ref.kind, maker, spec, copies),
         )
@@ -277,7 +282,7 @@ class Pipeline:
         try:
             plain = Variables({**names, **labels}, annotations, _ANY_TIME).replaced()
             wanted = Coordination.from_annotations(plain)
-            self._warn(part, "annotations", doubts(plain) if wanted.inject else ())
+            self.warn(part, "annotations", doubts(plain) if wanted.inject else ())
         except InvalidInput:  # refused, or a value that only pods have
             self._note_opaque(*map(str, annotations.values()))
             return Coordination()

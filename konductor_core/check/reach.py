@@ -17,7 +17,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import COUNT_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Collection, Iterable, Mapping
 
     from konductor_core.check.pipeline import Pipeline, Workload
     from konductor_core.check.steps import Step
@@ -85,6 +85,7 @@ class Reach:
         self.done = [0] * len(pipeline.workloads)
         self.opened = set(self.assumed.opened)
         self._numbers: dict[ObjectRef, list[int]] = defaultdict(list)
+        self._affected: dict[int | ObjectRef, list[int | ObjectRef]] = defaultdict(list)
         for at, workload in enumerate(pipeline.workloads):
             self._numbers[workload.ref].append(at)
         self._advance()
@@ -95,7 +96,7 @@ class Reach:
         Latches with few causes come first, so that one with a thousand is not counted again after each of them.
         """
         causes = self._causes()
-        affected: dict[int | ObjectRef, list[int | ObjectRef]] = defaultdict(list)
+        affected = self._affected
         for latch, its_causes in causes.items():
             for cause in its_causes:
                 affected[cause].append(latch)
@@ -111,6 +112,16 @@ class Reach:
             for each in due.pop(rank):
                 for other in affected[each] if self._moves(each) else ():
                     due[0 if isinstance(other, int) else len(causes[other]) + 1][other] = None
+
+    def affected_by(self, workloads: Iterable[int]) -> set[int | ObjectRef]:
+        """Return the awaited latches that depend on these workloads, the workloads that name those, and so on."""
+        found: set[int | ObjectRef] = set()
+        pending: list[int | ObjectRef] = [*workloads]
+        while pending:
+            more = {*self._affected.get(pending.pop(), ())} - found
+            found |= more
+            pending += more
+        return found
 
     def _moves(self, which: int | ObjectRef) -> bool:
         """Let a workload do its next steps, or open a latch, and return whether that has changed anything."""

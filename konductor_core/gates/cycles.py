@@ -23,8 +23,9 @@ class CycleSearch:
     `cycle` then begins and ends with `start`, or is empty if there is none.
     """
 
-    def __init__(self, start: ObjectRef, targets: Iterable[ObjectRef]) -> None:
+    def __init__(self, start: ObjectRef, targets: Iterable[ObjectRef], most: float = MOST_GATES) -> None:
         self.start = start
+        self._most = most
         self._came_from: dict[ObjectRef, ObjectRef] = {}
         self._queue: deque[ObjectRef] = deque()
         self.cycle: tuple[ObjectRef, ...] = ()
@@ -44,7 +45,7 @@ class CycleSearch:
         for target in targets:
             if target == self.start and not self.cycle:
                 self.cycle = (*self._path_to(gate), target)
-            elif target not in self._came_from and len(self._came_from) < MOST_GATES:
+            elif target not in self._came_from and len(self._came_from) < self._most:
                 self._came_from[target] = gate
                 self._queue.append(target)
 

@@ -13,5 +13,6 @@ metadata:
   name: schema-v3
   labels: {app: shop}
 spec:
-  expected: 1
+  expected: 2
+  quorum: 1
   timeout: 30m

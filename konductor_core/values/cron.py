@@ -1,0 +1,101 @@
+"""The times at which Kubernetes starts the Jobs of a CronJob.
+
+Kubernetes differs from Debian's cron, which libraries such as cronsim follow. It skips a time that the clocks leave
+out, and starts twice at one that they repeat. A day field with a step, such as `*/2`, counts as restricted.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, time, timedelta
+from itertools import product
+from typing import TYPE_CHECKING, Final, NamedTuple
+from zoneinfo import ZoneInfo
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from datetime import date, tzinfo
+
+__all__ = ["Schedule"]
+
+_MACROS: Final = {
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+    "@monthly": "0 0 1 * *",
+    "@weekly": "0 0 * * 0",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@hourly": "0 * * * *",
+}
+_MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
+_WEEKDAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
+_SEARCHED_DAYS: Final = 5 * 366
+"""How far Kubernetes looks for the next time."""
+
+
+class Schedule(NamedTuple):
+    """A schedule of five fields, or a macro such as `@daily`, in a time zone."""
+
+    fields: _Fields
+    zone: tzinfo
+
+    @classmethod
+    def parse(cls, text: str, zone: str) -> Schedule:
+        """Return the schedule; without a zone it is in UTC. Raises `ValueError` or `LookupError`."""
+        if prefixed := re.fullmatch(r"(?:CRON_)?TZ=(\S+) +(.+)", text):  # older versions of Kubernetes accepted it
+            zone, text = prefixed[1], prefixed[2]
+        return cls(_Fields.parse(_MACROS.get(text, text)), UTC if zone in {"", "UTC"} else ZoneInfo(zone))
+
+    def starts(self, moment: datetime, *, step: int) -> Iterator[datetime]:
+        """Yield the times in UTC: with a `step` of 1 those after a moment, with -1 those up to it, the latest first."""
+        times = self.fields.times(moment.astimezone(self.zone).date(), self.zone, step=step)
+        return (start for start in times if (start > moment) == (step > 0))
+
+
+class _Fields(NamedTuple):
+    """The values that the five fields of a schedule allow. With `either_day`, one of the day fields has to match."""
+
+    minutes: set[int]
+    hours: set[int]
+    days: set[int]
+    months: set[int]
+    weekdays: set[int]
+    either_day: bool
+
+    @classmethod
+    def parse(cls, schedule: str) -> _Fields:
+        minutes, hours, days, months, weekdays = schedule.lower().replace("?", "*").split()
+        return cls(
+            _values(minutes, 0, 59),
+            _values(hours, 0, 23),
+            _values(days, 1, 31),
+            _values(months, 1, 12, _MONTHS),
+            _values(weekdays, 0, 6, _WEEKDAYS),
+            either_day={"*", "*/1"}.isdisjoint([*days.split(","), *weekdays.split(",")]),
+        )
+
+    def times(self, first: date, zone: tzinfo | None, *, step: int) -> Iterator[datetime]:
+        """Yield the times in UTC from one day on: forwards with a `step` of 1, backwards with -1."""
+        for distance in range(_SEARCHED_DAYS):
+            day = first + timedelta(days=step * distance)
+            matches = (day.day in self.days, day.isoweekday() % 7 in self.weekdays)
+            if day.month in self.months and (any(matches) if self.either_day else all(matches)):
+                yield from sorted(self._times_of(day, zone))[::step]
+
+    def _times_of(self, day: date, zone: tzinfo | None) -> Iterator[datetime]:
+        for hour, minute, fold in product(self.hours, self.minutes, (0, 1)):
+            start = datetime.combine(day, time(hour, minute, fold=fold), zone).astimezone(UTC)
+            if start.astimezone(zone).time() == time(hour, minute):  # else the clocks leave it out
+                yield start
+
+
+def _values(field: str, lowest: int, highest: int, names: Sequence[str] = ()) -> set[int]:
+    """Return the values of a field such as `1-5,*/15,mon`. `5/15` means from 5 on."""
+    values: set[int] = set()
+    for part in filter(None, field.split(",")):
+        span, _, step = part.partition("/")
+        words = span.replace("*", f"{lowest}-{highest}").split("-")
+        bounds = [lowest + names.index(word) if word in names else int(word) for word in words]
+        last = highest if step and len(bounds) == 1 else bounds[-1]
+        values.update(range(bounds[0], last + 1, int(step or 1)))
+    return values
