@@ -141,7 +141,14 @@ LEADER, WORDS, INDEX = "leader-election", "map-reduce", "shared-index"
             "mean barrier/batches-done?",
         ),
         (SHOP, "shop.yaml", "schema-v3", "schema-v4", "shop.yaml:19", "did you mean once/schema-v3?"),
-        (f"{SHOP}/annotated", "objects.yaml", "expected: 1", "expected: 3", "objects.yaml:16", "and 2 can arrive"),
+        (
+            f"{SHOP}/annotated",
+            "objects.yaml",
+            "expected: 2\n  quorum: 1",
+            "expected: 3",
+            "objects.yaml:16",
+            "and 2 can arrive",
+        ),
         (
             f"{SHOP}/annotated",
             "shop.yaml",

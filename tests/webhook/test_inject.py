@@ -373,6 +373,7 @@ def test_the_mirror_of_a_static_pod_stays_as_it_is_because_nothing_in_it_runs() 
                 "KONDUCTOR_ARRIVAL_NAME": "metadata.labels['batch.kubernetes.io/job-name']",
                 "KONDUCTOR_ARRIVAL_ID": WORK,
                 "KONDUCTOR_ARRIVAL_ATTEMPT": "metadata.labels['batch.kubernetes.io/controller-uid']",
+                "KONDUCTOR_JOB_STAMP": "job-uid 0 0",
             },
         ),
         (
@@ -386,6 +387,7 @@ def test_the_mirror_of_a_static_pod_stays_as_it_is_because_nothing_in_it_runs() 
                 "KONDUCTOR_JOB_WORK": WORK,
                 "KONDUCTOR_ARRIVAL_ID": "$(KONDUCTOR_JOB_WORK)/$(KONDUCTOR_JOB_INDEX)",
                 "KONDUCTOR_ARRIVAL_ATTEMPT": "$(KONDUCTOR_JOB_UID)/$(KONDUCTOR_JOB_INDEX)",
+                "KONDUCTOR_JOB_STAMP": "job-uid 0 0",
             },
         ),
     ],
