@@ -117,10 +117,10 @@ def _with_hold(place: Place, hold_ms: int) -> list[Line]:
     failed = dict.fromkeys(CONTENDERS, 0)
     for _ in range(place.options.rounds(7, 3)):
         for name, make in CONTENDERS.items():
-            counts, turned_away = _round(partial(make, place.url, hold_ms / 1000), seconds)
+            counts, failed_waits = _round(partial(make, place.url, hold_ms / 1000), seconds)
             speed[name].append(sum(counts) / seconds)
             fair[name].append(jain(counts))
-            failed[name] += turned_away
+            failed[name] += failed_waits
     hold = f"holds of {hold_ms} ms"
     return [
         *[line(f"{hold}, {name}: permits", speed[name], "/s") for name in CONTENDERS],

@@ -184,7 +184,7 @@ keying_options = combined(
         "--key-ttl",
         type=DURATION,
         metavar="DURATION",
-        help="Forget a key this long after its last use: 168h for kinds that open, 1h for those that grant permits.",
+        help="Forget a key this long after its last use: 1h for semaphores, locks and leases; otherwise 168h.",
     ),
 )
 object_ttl_option = click.option(

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from koncli.flags import Flags
     from konductor_core.settings.config import Settings
 
-__all__ = ["Cluster", "find_cluster"]
+__all__ = ["Cluster", "Deployment", "find_cluster"]
 
 _ERRORS: Final = ("Error from server", "error: ", "Unable to connect to the server", "The connection to the server")
 """The beginnings of kubectl's own errors. Login programs print theirs before them."""
@@ -76,6 +76,15 @@ class Located(NamedTuple):
     notice: str
 
 
+class Deployment(NamedTuple):
+    """One of Konductor's own Deployments, with the numbers of its pods."""
+
+    namespace: str
+    name: str
+    ready: int
+    wanted: int
+
+
 class Cluster:
     """The cluster of one context, and the `Route` of connections to Redis in it.
 
@@ -89,6 +98,8 @@ class Cluster:
         self.context = context
         self.has_redis = False
         """True once Redis was found by a Secret of the cluster."""
+        self.lacks_secret = False
+        """True once a namespace was found to have none."""
         self.remedy = ""
         """The remedy if that Redis, or else the default one, cannot be reached."""
         self._options = options
@@ -126,6 +137,21 @@ class Cluster:
             with suppress(KubectlError):
                 answers.append(output_of((*self._kubectl, "get", *arguments), self._env))
         return sorted({word.rpartition("/")[2] for each in answers for word in each.split()}) if answers else None
+
+    def deployments(self) -> list[Deployment]:
+        """Return the controller and the webhook; nothing if they are not installed, or the user may not see them."""
+        query = ("get", "deployments", "--all-namespaces", "--selector=app.kubernetes.io/name=konductor", "-o", "json")
+        try:
+            bodies = json.loads(output_of((*self._kubectl, *query), self._env))["items"]
+        except (KubectlError, ValueError):
+            return []
+        return [
+            Deployment(
+                meta["namespace"], meta["name"], body["status"].get("readyReplicas", 0), body["spec"]["replicas"]
+            )
+            for body in bodies
+            if (meta := body["metadata"])
+        ]
 
     def _namespace_of(self, host: str, port: int) -> str:
         """Start the forward to a host in the cluster and return its namespace, or nothing for another host.
@@ -178,7 +204,7 @@ class Cluster:
 
     def _without(self, settings: Settings) -> Located:
         """Return the settings as they are. Raises `Unavailable` if the user has named the context."""
-        namespace = settings.namespace
+        namespace, self.lacks_secret = settings.namespace, True
         missing = f"context {self.context} has no Secret {CONNECTION_SECRET} in namespace {namespace}"
         remedy = f"run kubectl{self._options} label namespace {namespace} {ENABLED_LABEL}=true"
         if self._is_named or self.has_redis:  # another Redis would show other objects of the same names

@@ -53,11 +53,17 @@ def doctor(app: App) -> None:
     """Check that Redis meets the needs of Konductor, and print a remedy for each problem.
 
     Each check has a verdict: ok, warn (works, but less safe or slower), fail, or unknown (not permitted to this user).
-    The checks write only a key of their own, and remove it.
+    The checks write only a key of their own, and remove it. In a cluster's namespace that has no connection yet, they
+    examine the installation, and say what the namespace lacks.
 
     Exit codes: 0 no check fails, 5 Redis cannot be reached or refuses this user, 6 a check fails.
     """
     found, reached = _examine(app)
+    if not reached and app.cluster and app.cluster.lacks_secret and (deployments := app.cluster.deployments()):
+        from koncli.doctor.installation import installation, namespace
+
+        found, reached = _examine(app, deployments[0].namespace)
+        found = {"install": installation(deployments), "namespace": namespace(app.settings.namespace), **found}
     verdict = worst(found.values())
     checks = found | {"scripts": found["functions"]}  # its former name, for programs that look for it
     app.out.show(
@@ -69,7 +75,7 @@ def doctor(app: App) -> None:
         sys.exit(FAILED if reached else UNREACHABLE)
 
 
-def _examine(app: App) -> tuple[dict[str, Finding], bool]:
+def _examine(app: App, namespace: str | None = None) -> tuple[dict[str, Finding], bool]:
     """Run all checks; return their findings, and whether the server answered until the end."""
     from koncli.doctor.probe import Probe, RefusedError
 
@@ -81,7 +87,7 @@ def _examine(app: App) -> tuple[dict[str, Finding], bool]:
             found[name] = NOT_REACHED
             continue
         try:
-            probe = probe or Probe(app.client())
+            probe = probe or Probe(app.client(namespace))
             found[name] = check(probe)
         except KonductorError as error:
             found[name] = bad(error.message, error.hint or "try again in a moment")

@@ -1,4 +1,4 @@
-"""`koncli explain`: the reasons why a request waits, from object to holder to object, and the remedies."""
+"""`koncli explain`: the causes of waits, what they block and their remedies; then the waits themselves."""
 
 from __future__ import annotations
 
@@ -15,8 +15,11 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from koncli.app import App
+    from konductor_core.explain.causes import Cause
     from konductor_core.explain.explanation import Explanation
     from konductor_core.explain.overview import Overview, Stuck
+
+CAUSES_SHOWN = 5
 
 
 class Subject(Checked):
@@ -40,10 +43,10 @@ class Subject(Checked):
 def explain(app: App, subject: str | None) -> None:
     """Explain what is stuck: everything in the namespace, or one object, Job, pod or holder.
 
-    Without an argument, deadlocks come first, then waits that only end if a user changes something, then the longest.
-    With one, the reasons follow: for which holders it waits, and what those wait for.
+    The first lines have the root cause, the Jobs that it blocks, and at most two remedies. The waits that lead there
+    follow. -o wide shows all causes and remedies; those that override a guarantee come last, with their risk.
 
-    A cycle of waits is reported as a deadlock, with the ways out of it. It is called likely if it goes through a
+    A cycle of waits is reported as a deadlock. It is called likely if it goes through a
     barrier or through several processes of a pod. A deadlock does not change the exit code: with -o json, see
     `deadlock` and `certain`.
     """
@@ -62,29 +65,25 @@ def _name(stuck: Stuck) -> str:
 
 
 def _overview(app: App, found: Overview) -> str:
-    """Return a line for each deadlock and each object that is waited for."""
-    lines = [
-        app.out.paint(unbroken(each.text), "red" if each.certain or each.failed else "yellow")
-        if each.deadlock or each.failed
-        else unbroken(each.text)
-        for each in found.stuck
-    ]
-    if lines:
-        lines += ["", f"koncli explain {_name(found.stuck[0])} -n {found.namespace} shows the holders and the ways out"]
-    if found.unread:
-        lines.append(f"{found.unread} more objects of the namespace were not read")
-    return "\n".join(lines)
+    """Return the causes, then a line for each object that is waited for."""
+    return _page(app, found, [unbroken(each.text) for each in found.stuck if not each.deadlock])
 
 
 def _text(app: App, found: Explanation) -> str:
-    """Return the reasons, each below what it explains; then the deadlock and the remedies."""
-    lines = ["  " * link.depth + unbroken(link.text) for link in found.chain]
-    if found.deadlock is not None:
-        lines += ["", app.out.paint(found.deadlock_text, "red" if found.deadlock.certain else "yellow")]
-    if found.remedies:
-        lines += ["", "ways out:" if found.deadlock else "what can be done:"]
-    for remedy in found.remedies:
-        lines.append(unbroken(f"  {remedy.text}" + (f": {remedy.command}" if remedy.command else "")))
-    if found.unread:
-        lines += ["", f"{found.unread} more objects of the namespace were not read"]
-    return "\n".join(lines)
+    """Return the causes, then the chain of waits, each below what it blocks."""
+    return _page(app, found, ["  " * link.depth + unbroken(link.text) for link in found.chain])
+
+
+def _page(app: App, found: Explanation | Overview, details: list[str]) -> str:
+    is_whole = app.out.mode == "wide"
+    shown = found.causes if is_whole else found.causes[:CAUSES_SHOWN]
+    blocks = [_card(app, cause, found.now_ms, is_whole=is_whole) for cause in shown]
+    notes = [f"{found.unread} more objects of the namespace were not read"] if found.unread else []
+    if not is_whole and (found.causes[CAUSES_SHOWN:] or any(cause.remedies[2:] for cause in shown)):
+        notes.append("-o wide shows all causes and remedies")
+    return "\n\n".join("\n".join(lines) for lines in (*blocks, details, notes) if lines)
+
+
+def _card(app: App, cause: Cause, now_ms: int, *, is_whole: bool) -> list[str]:
+    lines = [f"{label:<8} {unbroken(text)}" for label, text in cause.rows(now_ms, is_whole=is_whole)]
+    return [app.out.paint(lines[0], "red" if cause.needs_action else "yellow"), *lines[1:]]

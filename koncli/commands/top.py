@@ -65,6 +65,7 @@ def _print_once(app: App) -> None:
 def _document(picture: Picture) -> Document:
     return {
         "namespace": picture.namespace,
+        "causes": [cause.to_dict() for cause in picture.causes],
         "objects": [seen.status.to_dict() for seen in picture.objects],
         "events": [{**each.ref.to_dict(), **each.event.to_dict()} for each in reversed(picture.events)],
     }

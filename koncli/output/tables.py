@@ -168,8 +168,13 @@ def _namespace_tables(status: PermitStatus, out: Output) -> list[str]:
 def event_facts(ref: ObjectRef, event: Event) -> list[str]:
     """Return what an event says beyond its object, type and holder: `permits=2`, `token=17…`, `until=…`, `since=…`."""
     moments = (("until", event.until_ms), ("since", event.since_ms))
-    detail = next((f"{word}={rfc3339(at_ms)}" for word, at_ms in moments if at_ms is not None), event.detail or "")
+    detail = next((f"{word}={rfc3339(at_ms)}" for word, at_ms in moments if at_ms is not None), detail_of(event))
     return [fact for fact in (_amount_of(ref, event), f"token={event.token}" if event.token else "", detail) if fact]
+
+
+def detail_of(event: Event) -> str:
+    """Return the detail of an event for people, who do not know a custom resource by its uid."""
+    return "by its custom resource" if (event.detail or "").startswith("by cr/") else event.detail or ""
 
 
 def _amount_of(ref: ObjectRef, event: Event) -> str:

@@ -8,16 +8,20 @@ from __future__ import annotations
 import heapq
 import threading
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from koncli.follow import AT_ONCE, Follower
 from konductor_core.errors import NotFound
+from konductor_core.explain.causes import Diagnosis
+from konductor_core.explain.graph import WaitGraph
+from konductor_core.flows.scenes import Scene, read_awaited, read_failed_waits, read_hosts
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.errors import Unavailable
+    from konductor_core.explain.causes import Cause
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import Kind
 
@@ -64,19 +68,31 @@ class Picture:
     events: tuple[Happened, ...] = ()
     trouble: str = ""
     trouble_at: float = 0.0
+    causes: tuple[Cause, ...] = ()
 
 
 class Board:
     """The objects and events of one namespace, as its `follower` reads them."""
 
     def __init__(self, client: Konductor) -> None:
-        self.follower = Follower(client, client.objects, self._read, calm=CALM, at_once=AT_ONCE)
+        self.follower = Follower(client, self._find, self._read, calm=CALM, at_once=AT_ONCE)
         self._client = client
         self._lock = threading.Lock()
         self._seen: dict[tuple[Kind, str], list[Seen]] = {}
         self._events: dict[ObjectRef, list[Event]] = {}
         self._trouble = ("", 0.0)
         self._newest: tuple[Happened, ...] | None = None
+        self._surroundings = Scene(client.namespace, ())
+        """What no object's status has: waits for objects that do not exist, obstacles, and the hosts."""
+        self._failed_waits: dict[tuple[Kind, str], dict[str, ObjectRef]] = {}
+        self._causes: tuple[Cause, ...] | None = None
+
+    def _find(self) -> list[tuple[Kind, str]]:
+        namespace, run = self._client.namespace, self._client.driver.run
+        found = Scene(namespace, (), run(read_awaited(namespace)), hosts=tuple(run(read_hosts(namespace))))
+        with self._lock:
+            self._surroundings, self._causes = found, None
+        return self._client.objects()
 
     def _read(self, key: tuple[Kind, str]) -> int | None:
         kind, name = key
@@ -87,7 +103,9 @@ class Board:
             status = None
         statuses = handle.keys(KEYS, waiters=WAITERS).statuses if status is not None and status.spec.keyed else ()
         events = handle.events(limit=EVENTS)
+        failed_waits = self._client.driver.run(read_failed_waits(statuses or filter(None, [status])))
         with self._lock:
+            self._failed_waits[key], self._causes = failed_waits, None
             if events:
                 self._events[ObjectRef(kind, self._client.namespace, name)] = events
                 self._newest = None
@@ -119,4 +137,10 @@ class Board:
                     for event in events
                 )
                 self._newest = tuple(heapq.nlargest(EVENTS, every, key=lambda each: (each.event.at_ms, each.event.id)))
-            return Picture(settings.namespace, settings.redis.display, objects, self._newest, *self._trouble)
+            if self._causes is None:
+                failed_waits = {pod: ref for found in self._failed_waits.values() for pod, ref in found.items()}
+                statuses = tuple(seen.status for seen in objects)
+                scene = replace(self._surroundings, statuses=statuses, failed_waits=failed_waits)
+                self._causes = Diagnosis(WaitGraph(scene)).causes()
+            where = settings.redis.display
+            return Picture(settings.namespace, where, objects, self._newest, *self._trouble, causes=self._causes)

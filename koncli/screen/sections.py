@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from koncli.output.formats import PHASE_COLORS
+from koncli.output.tables import detail_of
 from koncli.output.views import view_of
 from koncli.screen.layout import ALERT, DIM, HEADER, Column, Line, Section, Span
 from konductor_core.errors import one_line
-from konductor_core.explain.graph import failures
 from konductor_core.explain.sentences import by_namespace
 from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
@@ -71,9 +71,8 @@ def sections(picture: Picture, now: float) -> list[Section]:
     """Return the tables that have rows, the most important first. All list the most urgent objects first."""
     picture = replace(picture, objects=tuple(sorted(picture.objects, key=lambda seen: urgency(seen.status))))
     made = (
+        _causes(picture, now),
         _objects(picture, now),
-        _failures(picture),
-        _remedies(picture),
         _holders(picture, now),
         _waiters(picture, now),
         _events(picture),
@@ -96,22 +95,16 @@ def _objects(picture: Picture, now: float) -> Section:
     return Section(columns, rows, len(rows))
 
 
-def _failures(picture: Picture) -> Section:
-    columns = (Column("FAILED", flexible=True), Column("OBJECT", flexible=True), Column("REASON", flexible=True))
+def _causes(picture: Picture, now: float) -> Section:
+    """Return the causes that need action, each with what it blocks and its first remedies."""
+    now_ms = max((seen.now_ms(now) for seen in picture.objects), default=0) // SECOND * SECOND
     rows = [
-        (Span(one_line(each.shown), "red"), Span(seen.status.ref.id), Span(one_line(each.reason)))
-        for seen in picture.objects
-        for each in failures(seen.status)
+        (Span(label), Span(one_line(text), "red" if label == "Cause" else ""))
+        for cause in picture.causes
+        if cause.needs_action
+        for label, text in cause.rows(now_ms)
     ]
-    return Section(columns, rows, len(rows))
-
-
-def _remedies(picture: Picture) -> Section:
-    """Return the commands for the first failure of each object, each in a line of its own so that it can be copied."""
-    failed = [each for seen in picture.objects for each in failures(seen.status)[:1]]
-    commands = (make(picture.namespace) for each in failed for make in (each.logs_command, each.rerun_command))
-    rows = [(Span(each),) for each in dict.fromkeys(commands) if each]
-    return Section((Column("LOGS AND RERUN", flexible=True),), rows, len(rows))
+    return Section((Column("STUCK"), Column("", flexible=True)), rows, len(rows))
 
 
 def _holders(picture: Picture, now: float) -> Section:
@@ -190,7 +183,7 @@ def _detail(each: Happened) -> str:
     until, since = each.event.until_ms, each.event.since_ms
     if until is not None:
         return f"until {rfc3339(until)[11:19]}"
-    return one_line(each.event.detail or "") if since is None else f"since {rfc3339(since)[11:19]}"
+    return one_line(detail_of(each.event)) if since is None else f"since {rfc3339(since)[11:19]}"
 
 
 def _round(ms: int) -> str:

@@ -14,7 +14,7 @@ from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable, Unreadable
-from konductor_core.flows.scenes import Awaited, read_awaited, read_object
+from konductor_core.flows.scenes import Awaited, Scene, read_awaited, read_failed_waits, read_hosts, read_object
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -54,6 +54,8 @@ class Feed:
         self._read_objects: dict[tuple[Kind, str], tuple[list[Status], int]] = {}
         self._unreadable: dict[ObjectRef, Unreadable] = {}
         self._awaited = Awaited()
+        self._hosts: tuple[Scene, ...] = ()
+        self._failed_waits: dict[tuple[Kind, str], dict[str, ObjectRef]] = {}
         self._beyond: frozenset[tuple[Kind, str]] = frozenset()
         self._ahead_ms = 0.0
         """The server's clock less the local monotonic one."""
@@ -95,7 +97,7 @@ class Feed:
             read = [self._read_objects[key] for key in sorted(self._read_objects)]
             read += [([each], 0) for each in more if all(each.ref != known.ref for found, _ in read for known in found)]
             now_ms = self._trouble_ms if self._trouble else self._now_ms()
-            return State.at(
+            state = State.at(
                 now_ms,
                 self.namespace,
                 [status for statuses, _ in read for status in statuses],
@@ -105,6 +107,8 @@ class Feed:
                 partial=partial,
                 unreadable=dict(self._unreadable),
             )
+            failed = {pod: ref for key in self._read_objects for pod, ref in self._failed_waits.get(key, {}).items()}
+            return replace(state, scene=replace(state.scene, hosts=self._hosts, failed_waits=failed))
 
     def keys(self, ref: ObjectRef) -> Sequence[Status]:
         """Return the keys of a keyed object that are in use, and those used last; none while Redis is away."""
@@ -129,6 +133,7 @@ class Feed:
     def _find(self) -> list[tuple[Kind, str]]:
         found = self._client.objects()
         self._read_awaited()
+        self._hosts = tuple(self._client.driver.run(read_hosts(self.namespace)))
         with self._lock:
             self._beyond = frozenset(found[OBJECTS:])
             for key in self._read_objects.keys() - found:  # no nudge tells that the server was emptied
@@ -148,6 +153,7 @@ class Feed:
             self._read_awaited()
         try:
             statuses, unread = self._client.driver.run(read_object(ref))
+            self._failed_waits[key] = self._client.driver.run(read_failed_waits(statuses))
         except NotFound:
             self._read_awaited()
             with self._lock:

@@ -59,6 +59,7 @@ class Pages:
         self._templates.globals |= {
             "assets": assets,
             "where": source.where,
+            "runnable": source.runnable,
             "url": links.url,
             "holder_url": links.holder_url,
         }
@@ -116,11 +117,12 @@ class Pages:
             case ["pipeline"]:
                 state = feed.state_with_past()
                 content = pipeline.view(state, query, self._source.planned(namespace), self._source.phases(namespace))
-                content["grid"] = grid.grid([*feed.histories.keys(state.scene.statuses), *state.scene.statuses])
+                statuses = [*feed.histories.keys(state.scene.statuses), *state.scene.statuses]
+                content["grid"] = grid.grid(statuses, content["uses"])
                 return self._fill("pipeline.html", f"Pipeline · {namespace}", state, content)
             case ["holder"]:
                 state, name = feed.state_with_past(), query.get("name", "")
-                content = holder.view(state, name, self._source.runnable)
+                content = holder.view(state, name)
                 return self._fill("holder.html", f"{name} · {namespace}", state, content)
             case [kind, name]:
                 key = query.get("key", "")
@@ -134,7 +136,7 @@ class Pages:
         if error := state.unreadable.get(ref.parent):
             raise error
         state = replace(state, histories=feed.histories.of([ref]))
-        content = objects.view(state, ref, feed.keys(ref), self._source.runnable)
+        content = objects.view(state, ref, feed.keys(ref))
         return self._fill("object.html", f"{ref.id} · {ref.namespace}", state, content)
 
     def _fill(self, template: str, title: str, state: State | None, content: Mapping[str, Any]) -> Page:

@@ -8,9 +8,9 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from koncli.ui.links import Linker
+from konductor_core.explain.causes import Cause, Diagnosis
 from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.history import history
-from konductor_core.explain.overview import Overview, overview_of
 from konductor_core.flows.scenes import Awaited, Scene
 from konductor_core.models import PermitStatus
 
@@ -72,9 +72,9 @@ class State:
         return WaitGraph(self.scene)
 
     @cached_property
-    def overview(self) -> Overview:
-        """Everything that waits."""
-        return overview_of(self.graph)
+    def causes(self) -> tuple[Cause, ...]:
+        """The causes of all waits and failures."""
+        return Diagnosis(self.graph).causes()
 
     @cached_property
     def past(self) -> History:

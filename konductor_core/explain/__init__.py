@@ -1,8 +1,8 @@
-"""Explains waits: snapshots become a wait graph, and that becomes plain sentences. Pure.
+"""Explains waits: snapshots become a wait graph, and that becomes causes with their remedies. Pure.
 
-`graph` has the wait graph, `deadlock` searches it, `sentences` describes objects, leases and waits, `chain` follows a
-wait from object to object, `remedies` collects the ways out, and `explanation` combines them.
-For shared namespaces, `caps` applies the cap of each namespace, and `hosts` has the view of a guest.
+`graph` has the wait graph, `caps` the cap of each namespace in it, and `deadlock` searches it. `blockers` follows waits
+to their roots, `causes` describes those with their `remedies`, and `chain` has a sentence for each step on the way.
+`explanation` combines them for one name, and `overview` for a namespace.
 
 The past is made from the histories of objects: `activities` plays one, `history` joins them, `runs` finds those that
 belong together, `decisive` what decided a run's end, and `load` the use of a semaphore.

@@ -28,9 +28,8 @@ LinkType = Literal["object", "wait", "ahead", "holder", "condition", "note"]
 LINKS_MOST: Final = 60
 HOLDERS_SHOWN: Final = 5
 WAITERS_SHOWN: Final = 5
-MISSING_SHOWN: Final = 3
 MISSING_FOLLOWED: Final = 2
-"""Limits for missing arrivals of a barrier: how many are named, and how many of their waits are followed."""
+"""The missing arrivals of a barrier whose own waits are followed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,8 +51,6 @@ class Chain:
 
     def __init__(self, graph: WaitGraph) -> None:
         self.links: list[Link] = []
-        self.waits: list[Wait] = []
-        """All waits followed, in the order of the links."""
         self.shared: list[PermitStatus] = []
         """The objects whose use by namespace is shown."""
         self._graph = graph
@@ -110,10 +107,10 @@ class Chain:
             if self._is_new(wait.holder):
                 self._wait(wait, 1, described=ref)
         if not waits:
-            self._add(1, "note", f"no request waits for {ref.id}", object=ref.id)
+            self._add(1, "note", f"nothing waits for {ref.id}", object=ref.id)
         elif self._graph.waiting(ref) > WAITERS_SHOWN:
             more = self._graph.waiting(ref) - WAITERS_SHOWN
-            self._add(1, "note", f"{more} more {'waits' if more == 1 else 'wait'} for {ref.id}", object=ref.id)
+            self._add(1, "note", f"{more} more waiting for {ref.id}", object=ref.id)
 
     # ------------------------------------------------------------------------ a wait
 
@@ -125,7 +122,6 @@ class Chain:
             self._add(depth, "note", text, holder=wait.holder, since_ms=wait.since_ms)
             depth += 1
         for part in parts:
-            self.waits.append(part)
             is_told = part.place is None and part.ref == described
             text = sentences.waiting(self._graph, part, with_reason=not is_told)
             self._add(depth, "wait", text, holder=part.holder, object=part.ref.id, since_ms=part.since_ms)
@@ -239,22 +235,13 @@ class Chain:
         """Name the holders and waiters of the namespace that have not arrived: they may be the missing ones."""
         if status.phase != "Waiting":
             return
-        absent = Absent(status)
-        at_it = {wait.root for wait in self._graph.waiting_for(status.ref)}
-        others = sorted(
-            filter(absent.has, self._graph.holders() - at_it), key=lambda name: (not self._graph.waits_of(name), name)
-        )
-        if others:
-            who = sentences.named([f"{name} ({self._busy(name)})" for name in others[:MISSING_SHOWN]], len(others))
-            text = f"active here, but not among the arrivals: {who}"
-            self._add(depth, "note", text, object=status.ref.id)
-        for name in others[:MISSING_FOLLOWED]:
-            self._follow(name, depth + 1)
-
-    def _busy(self, name: str) -> str:
-        if waits := self._graph.waits_of(name):
-            return f"waits for {_names(waits)}"
-        return f"holds {sentences.named([held.ref.id for held in self._graph.held_by(name)])}"
+        absent, at_it = Absent(status), {wait.root for wait in self._graph.waiting_for(status.ref)}
+        others = sorted(name for name in self._graph.holders() - at_it if absent.has(name))
+        waiting = [name for name in others if self._graph.waits_of(name)]
+        if is_guess := bool(others) and status.remaining > len(status.missing):
+            self._add(depth, "note", f"the missing may include {sentences.named(others)}", object=status.ref.id)
+        for name in waiting[:MISSING_FOLLOWED]:
+            self._follow(name, depth + is_guess)
 
     def _conditions(self, status: GateStatus, depth: int) -> None:
         for each in unmet(status) if status.phase == "Waiting" else ():

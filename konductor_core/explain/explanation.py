@@ -1,24 +1,30 @@
-"""A complete explanation: its subject, the chain of reasons, a deadlock if there is one, and the ways out."""
+"""The explanation of one name: the causes of its waits, and the chain of waits that leads to them."""
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
+from konductor_core.explain.blockers import Closed, FailedWork
 from konductor_core.explain.caps import cap_of
+from konductor_core.explain.causes import Cause, Diagnosis
 from konductor_core.explain.chain import Chain, Link
 from konductor_core.explain.deadlock import Deadlock, find_deadlock
-from konductor_core.explain.graph import WaitGraph, failures, has_failed
-from konductor_core.explain.remedies import Remedies, Remedy
-from konductor_core.explain.sentences import deadlocked, standing, taking_part
+from konductor_core.explain.graph import WaitGraph, failures
+from konductor_core.explain.sentences import deadlocked, elsewhere, standing, taking_part
 from konductor_core.values.durations import rfc3339
+from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.pod_names import workloads_of
 
 if TYPE_CHECKING:
+    from konductor_core.explain.blockers import Node
+    from konductor_core.explain.graph import Wait
+    from konductor_core.explain.remedies import Remedy
     from konductor_core.flows.scenes import Scene
     from konductor_core.models import PermitStatus
 
@@ -37,10 +43,16 @@ class Explanation:
     waiting: bool
     chain: tuple[Link, ...]
     deadlock: Deadlock | None
-    remedies: tuple[Remedy, ...]
+    causes: tuple[Cause, ...]
     now_ms: int
     unread: int = 0
     usage: tuple[PermitStatus, ...] = ()
+
+    @property
+    def remedies(self) -> tuple[Remedy, ...]:
+        """The remedies of all causes in their order, except that overrides come last."""
+        found = dict.fromkeys(remedy for cause in self.causes for remedy in cause.remedies)
+        return tuple(sorted(found, key=lambda remedy: remedy.type == "override"))
 
     @property
     def summary(self) -> str:
@@ -69,6 +81,7 @@ class Explanation:
             "deadlock": self.deadlock is not None,
             **certain,
             "summary": self.summary,
+            "causes": [cause.to_dict() for cause in self.causes],
             "chain": [link.to_dict() for link in self.chain],
             "cycle": [
                 {
@@ -128,61 +141,76 @@ def explain(scene: Scene, what: str) -> Explanation:
 
 
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:
-    """Explain as `explain` does, from a graph that exists. With `is_holder`, no object is meant that is called so."""
-    ref = None if is_holder else ref_of(what, graph.namespace)
-    chain, remedies = Chain(graph), Remedies(graph)
-    if ref in graph.refs() and ref is not None:
-        subject = ref.id
-        asked = graph.waiting_for(ref)
-        chain.object(ref)
-        for each, status in graph.statuses.items():
-            if ref in {each, each.parent} and has_failed(status):
-                remedies.of_object(each)
-                if each != ref:
-                    chain.object(each)
-    else:
-        subject = what
-        holders = sorted(graph.names().get(what, ()))
-        if not (holders or is_holder or graph.parts_of(what) or what in graph.obstacles):
-            holders = sorted(graph.guests_called(what))
-        if not holders:
-            _parts_only(graph, what, chain, remedies, ref)
-        for holder in holders:
-            chain.holder(holder)
-        asked = [wait for holder in holders for wait in graph.waits_of(holder)]
-    deadlock = find_deadlock(graph, asked)
-    if deadlock:
-        remedies.of_deadlock(deadlock)
-    elif asked:
-        remedies.of_waits(chain.waits)
+    """Explain as `explain` does, from a graph that exists. With `is_holder`, no object is meant that is called so.
+
+    The name is also looked up in the hosts, unless it is an object of the namespace. Where it waits comes first.
+    """
+    ref, found = None if is_holder else ref_of(what, graph.namespace), []
+    for host in () if ref in graph.refs() else graph.hosts:
+        name = holder_in(host.namespace, graph.namespace, what)
+        if ref and ref._replace(namespace=host.namespace) in host.refs():
+            found.append(_Subject(host, what, ref._replace(namespace=host.namespace)))
+        elif name in host.names():
+            found.append(_Subject(host, name, None))
+    is_shared = bool(found)
+    with suppress(*[NotFound] * is_shared):
+        found.insert(0, _Subject(graph, what, ref, may_be_guest=not is_holder))
+    found.sort(key=lambda subject: not subject.waits)
+    causes = Diagnosis(graph).causes(node for subject in found for node in (*subject.waits, *subject.failed))
+    deadlocks = [*(find_deadlock(subject.graph, subject.waits) for subject in found), *(c.deadlock for c in causes)]
     return Explanation(
-        subject=subject,
+        subject=ref.id if ref else what,
         namespace=graph.namespace,
-        waiting=bool(asked),
-        chain=tuple(chain.links),
-        deadlock=deadlock,
-        remedies=tuple(remedies.found.values()),
+        waiting=bool(found[0].waits),
+        chain=tuple(_placed(link, s.graph.namespace) if is_shared else link for s in found for link in s.chain.links),
+        deadlock=next(filter(None, deadlocks), None),
+        causes=causes,
         now_ms=graph.now_ms,
-        unread=graph.unread,
-        usage=tuple(chain.shared),
+        unread=sum(each.unread for each in (graph, *graph.hosts)),
+        usage=tuple(status for subject in found for status in subject.chain.shared),
     )
 
 
-def _parts_only(graph: WaitGraph, what: str, chain: Chain, remedies: Remedies, ref: ObjectRef | None) -> None:
-    """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
-    parts = graph.parts_of(what)
-    failed = {each for pod, each in graph.turned_away.items() if what in {pod, *workloads_of(pod)}}
-    hindered = [who for who in graph.obstacles if what in {who, who.removeprefix("job/"), *workloads_of(who)}]
-    if not chain.obstacles(hindered, 0) and not parts and not failed:
-        raise _unknown(graph, what, ref)
-    for each in sorted(failed):
-        chain.note(f"{what} has waited for {each.id}, and {standing(graph, each)}", what)
-        remedies.of_object(each)
-    if parts:
-        chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
-    for part in parts:
-        if not part.has_arrived:
-            remedies.of_participant(part.ref, part.who)
+class _Subject:
+    """What one namespace knows of a name: its `waits`, what has `failed`, and the chain. Raises `NotFound`."""
+
+    def __init__(self, graph: WaitGraph, what: str, ref: ObjectRef | None, *, may_be_guest: bool = False) -> None:
+        self.graph, self.chain = graph, Chain(graph)
+        self.waits: list[Wait] = []
+        self.failed: list[Node] = []
+        if ref is not None and ref in graph.refs():
+            self.waits = graph.waiting_for(ref)
+            failed = [each for each in graph.failed if ref in {each, each.parent}]
+            self.failed += map(Closed, failed)
+            for each in dict.fromkeys([ref, *failed]):
+                self.chain.object(each)
+            return
+        holders = sorted(graph.names().get(what, ()))
+        if may_be_guest and not (holders or graph.parts_of(what) or what in graph.obstacles):
+            holders = sorted(graph.guests_called(what))
+        for holder in holders:
+            self.chain.holder(holder)
+            self.waits += graph.waits_of(holder)
+        self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))
+        if not holders:
+            self._note_parts(what, ref)
+
+    def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
+        """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
+        graph, parts = self.graph, self.graph.parts_of(what)
+        failed = {at: pod for pod, at in graph.failed_waits.items() if what in {pod, *workloads_of(pod)}}
+        hindered = [who for who in graph.obstacles if what in {who, who.removeprefix("job/"), *workloads_of(who)}]
+        if not self.chain.obstacles(hindered, 0) and not parts and not failed:
+            raise _unknown(graph, what, ref)
+        for at, pod in sorted(failed.items()):
+            self.chain.note(f"{what} has waited for {at.id}, and {standing(graph, at)}", what)
+            self.failed.append(FailedWork(at, pod))
+        if parts:
+            self.chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
+
+
+def _placed(link: Link, namespace: str) -> Link:
+    return replace(link, namespace=namespace, text=link.text if link.depth else elsewhere(namespace, link.text))
 
 
 def _unknown(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
@@ -192,11 +220,11 @@ def _unknown(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
     hint = f"did you mean {guess}?" if guess else "koncli top shows all objects, holders and waiters"
     if ref is not None:
         return NotFound(
-            f"{ref.id} does not exist in namespace {graph.namespace}, and no request waits for it",
+            f"{ref.id} does not exist in namespace {graph.namespace}, and nothing waits for it",
             hint=hint,
         )
     text = f"no holder, waiter or arrival is called {quoted(what)} in namespace {graph.namespace}"
-    if not guess and (failed := [each.id for each, status in graph.statuses.items() if has_failed(status)]):
+    if not guess and (failed := [each.id for each in graph.failed]):
         hint = f"it may have waited for what has failed: koncli explain {failed[0]} -n {graph.namespace}"
     elif not guess:
         hint += "; a pod that has made no request yet is unknown here, kubectl describe pod shows its state"

@@ -143,7 +143,8 @@ class WaitGraph:
     def __init__(self, scene: Scene) -> None:
         self.namespace = scene.namespace
         self.unread = scene.unread
-        self.turned_away = scene.turned_away
+        self.failed_waits = scene.failed_waits
+        self.hosts = [WaitGraph(host) for host in scene.hosts]
         self.obstacles = {each.who: each for each in scene.awaited.obstacles}
         self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in scene.statuses}
         self.now_ms = max([scene.awaited.now_ms, *(each.now_ms for each in scene.statuses)])
@@ -219,6 +220,16 @@ class WaitGraph:
     def absent(self) -> list[ObjectRef]:
         """Objects that are waited for but do not exist."""
         return [ref for ref in self.awaited if ref not in self.statuses]
+
+    @property
+    def failed(self) -> list[ObjectRef]:
+        """Objects that have failed, or have a participant that has."""
+        return [ref for ref, status in self.statuses.items() if has_failed(status)]
+
+    def failures_of(self, name: str) -> list[tuple[ObjectRef, Failure]]:
+        """Return the failures of a Job, an index or a pod, each with its object."""
+        found = ((ref, failure) for ref in self.failed for failure in failures(self.statuses[ref]))
+        return [(ref, failure) for ref, failure in found if name in Part(ref, failure, has_arrived=False).names]
 
     def waits(self) -> list[Wait]:
         """Return all waits, those of a queue in its order."""

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from konductor_core.explain.causes import Cause, Diagnosis
 from konductor_core.explain.deadlock import find_deadlocks
 from konductor_core.explain.graph import WaitGraph, failures, has_failed
-from konductor_core.explain.sentences import by_namespace, counted, deadlocked, named, standing
+from konductor_core.explain.sentences import by_namespace, deadlocked, elsewhere, named, standing
 from konductor_core.models.base import Model, count, flag, items, moment, text
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import NamespaceUse, PermitStatus
@@ -15,6 +16,8 @@ from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.values.durations import about, rfc3339
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from konductor_core.flows.scenes import Scene
     from konductor_core.values.identity import ObjectRef
 
@@ -44,6 +47,7 @@ class Overview:
 
     namespace: str
     stuck: tuple[Stuck, ...]
+    causes: tuple[Cause, ...]
     pods: frozenset[str]
     now_ms: int
     unread: int = 0
@@ -52,6 +56,7 @@ class Overview:
         """Return the JSON of `koncli explain` without an argument."""
         return {
             "namespace": self.namespace,
+            "causes": [cause.to_dict() for cause in self.causes],
             "stuck": [each.to_dict() for each in self.stuck],
             "unread": self.unread,
             "observedAt": rfc3339(self.now_ms),
@@ -64,7 +69,34 @@ def overview(scene: Scene) -> Overview:
 
 
 def overview_of(graph: WaitGraph) -> Overview:
-    """Return the overview of a graph that exists."""
+    """Return the overview of a graph that exists, with the waits for those objects of its hosts that it uses."""
+    namespace = graph.namespace
+    stuck = [*_stuck(graph), *(each for host in graph.hosts for each in _concerning(host, namespace))]
+    pods = {wait.pod and wait.actor for wait in graph.waits()}
+    pods |= {wait.pod for host in graph.hosts for wait in host.waits() if wait.namespace == namespace}
+    return Overview(
+        namespace=namespace,
+        stuck=tuple(sorted(stuck, key=lambda each: not each.deadlock)),
+        causes=Diagnosis(graph).causes(),
+        pods=frozenset(pods),
+        now_ms=graph.now_ms,
+        unread=sum(each.unread for each in (graph, *graph.hosts)),
+    )
+
+
+def _concerning(host: WaitGraph, guest: str) -> Iterator[Stuck]:
+    """Yield the lines of a host's overview on the objects that a guest holds or waits for."""
+    waiting: dict[str, list[str]] = {held.ref.id: [] for held in host.leases() if held.lease.namespace == guest}
+    for wait in host.waits():
+        if wait.namespace == guest:
+            waiting.setdefault(wait.ref.id, []).append(wait.pod or wait.holder)
+    for each in _stuck(host):
+        if (pods := waiting.get(each.object)) is not None or (each.deadlock and f"@{guest}/" in each.text):
+            who = f"; waiting from {guest}: {named(pods)}" if pods else ""
+            yield replace(each, namespace=host.namespace, text=elsewhere(host.namespace, each.text + who))
+
+
+def _stuck(graph: WaitGraph) -> list[Stuck]:
     found = []
     inside: set[object] = set()
     for deadlock in find_deadlocks(graph):
@@ -81,11 +113,9 @@ def overview_of(graph: WaitGraph) -> Overview:
             )
         )
     others = [ref for ref in graph.awaited if not inside.issuperset(graph.waiting_for(ref))]
-    others += [ref for ref in graph.statuses.keys() - graph.awaited if has_failed(graph.statuses[ref])]
+    others += set(graph.failed) - graph.awaited
     rows = sorted((not _is_endless(graph, ref), _longest(graph, ref), ref) for ref in others)
-    found += [_waits(graph, ref) for *_, ref in rows]
-    pods = frozenset(wait.pod and wait.actor for wait in graph.waits())
-    return Overview(namespace=graph.namespace, stuck=tuple(found), pods=pods, now_ms=graph.now_ms, unread=graph.unread)
+    return found + [_waits(graph, ref) for *_, ref in rows]
 
 
 def _longest(graph: WaitGraph, ref: ObjectRef) -> int:
@@ -108,16 +138,13 @@ def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
 def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
     waiting, since_ms = graph.waiting(ref), _longest(graph, ref)
     age = about(max(0, graph.now_ms - since_ms))
-    many = f"{counted(waiting, 'request')} {'waits' if waiting == 1 else 'wait, the longest'} for {age}"
+    many = f"{waiting} waiting{', longest' if waiting > 1 else ''} for {age}"
     reason = standing(graph, ref)
     if isinstance(status := graph.statuses.get(ref), PermitStatus) and status.holders_total:
         reason += f", by {named([each.holder for each in graph.held[ref]], status.holders_total)}"
     namespaces = status.namespaces if isinstance(status, PermitStatus) else ()
     if isinstance(status, PermitStatus) and namespaces:
         reason += f"; in use by namespace: {by_namespace(status)}"
-    for failure in failures(status)[:1]:
-        if failure.summary not in (getattr(status, "reason", "") or ""):  # else that has the commands
-            reason = reason.replace(failure.summary, failure.sentence(graph.namespace))
     line = f"{ref.id}: {many}: {reason}" if waiting else f"{ref.id}: {reason}"
     return Stuck(
         object=ref.id, failed=has_failed(status), waiting=waiting, since_ms=since_ms, namespaces=namespaces, text=line

@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from konductor_core.explain.caps import cap_of
-from konductor_core.explain.graph import is_lock, terms
+from konductor_core.explain.graph import is_lock, terms, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
+from konductor_core.models.gate import GateStatus
 from konductor_core.models.once import OnceStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
@@ -21,8 +22,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.deadlock import Deadlock, Step
     from konductor_core.explain.graph import Held, Part, Wait, WaitGraph
     from konductor_core.flows.obstacles import Obstacle
-    from konductor_core.models import Holder
-    from konductor_core.models.gate import GateStatus
+    from konductor_core.models import Holder, Status
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
@@ -31,8 +31,10 @@ __all__ = [
     "by_namespace",
     "deadlocked",
     "elsewhere",
+    "failed",
     "hindered",
     "holding",
+    "lacking",
     "named",
     "of_guest",
     "reason",
@@ -152,7 +154,7 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
         return ""
     wants = amount(wait.ref.kind, place.permits, place.mode)
     age = about(max(0, graph.now_ms - wait.since_ms))
-    text = f"{wait.holder} has stood before it for {age}" + (f" and wants {wants}" if wants else "")
+    text = f"{wait.holder} is ahead in the queue, waiting for {age}" + (f", and wants {wants}" if wants else "")
     if place.priority:
         text += f", with priority {place.priority}"
     none = "no request of its namespace" if graph.is_passed(wait) else "no request"
@@ -163,7 +165,7 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
         return f"{text}; priority {priority} does not pass it, because it has waited longer than {limit}"
     if terms(status).policy == "Backfill":
         return f"{text}; that is longer than {about(terms(status).max_bypass_ms)}, so {none} may pass it any more"
-    return f"{text}; turns are taken in order, so {none} may pass it"
+    return f"{text}; the queue is first in, first out, so {none} may pass it"
 
 
 def holding(graph: WaitGraph, held: Held) -> str:
@@ -202,6 +204,24 @@ def hindered(obstacle: Obstacle) -> str:
     if obstacle.node:
         return f"{obstacle.who} is on node {obstacle.node}, which is not ready: it may be dead, or cut off and at work"
     return f"{obstacle.who} cannot {'create its pods' if obstacle.is_quota else 'start'}: {obstacle.text}"
+
+
+def failed(failures: Sequence[Failure]) -> str:
+    """Describe the failures of one Job or pod: `Job extract, index 2, failed: container main exited with code 7`."""
+    first = failures[0]
+    indexes = sorted({each.shown.removeprefix(f"{first.job}-") for each in failures if each.shown != first.job})
+    who = f"Job {first.job}" if first.job else f"Pod {first.shown}"
+    if first.job and indexes and all(map(str.isdecimal, indexes)):
+        who += f", {'indexes' if indexes[1:] else 'index'} {named(sorted(indexes, key=int))},"
+    waited = f" in its wait for {named(first.waited_for.split())}" if first.waited_for else ""
+    return f"{who} failed{waited}: {first.reason.partition(f', job/{first.job} ended with ')[0]}"
+
+
+def lacking(status: Status) -> str:
+    """Return the clause on what an object lacks that no known Job or pod is about to give it."""
+    if isinstance(status, GateStatus):
+        return "".join(f"; it needs {each.object.id} {each.state}: {each.message}" for each in unmet(status)[:3])
+    return "; no Job or pod is known to bring them" if isinstance(status, BarrierStatus) else ""
 
 
 def taking_part(part: Part) -> str:
@@ -279,18 +299,18 @@ def _waitgroup(status: WaitGroupStatus) -> str:
 
 
 def _once(status: OnceStatus) -> str:
-    failed = ""
+    before = ""
     if status.failures:
-        failed = f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
+        before = f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
     if status.phase == "Done":
         return f"it is done, by {status.executor}"
     runner = f"{status.executor} runs it" if status.phase == "Running" else "it is not running"
-    return runner + failed
+    return runner + before
 
 
 def _gate(gate: GateStatus) -> str:
     if gate.override == "Closed":
-        return "it was closed manually"
+        return "it is closed by a manual override"
     if gate.phase == "Open":
         return "it is open" + (", opened manually" if gate.override else "")
     if gate.phase == "Failed":

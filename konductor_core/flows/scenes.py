@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadable
@@ -18,9 +18,21 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from konductor_core.models import Listener, Status, Waiter
 
-__all__ = ["OBJECTS_READ", "Awaited", "Scene", "read_awaited", "read_hosts", "read_object", "read_scene"]
+__all__ = [
+    "OBJECTS_READ",
+    "Awaited",
+    "Scene",
+    "read_awaited",
+    "read_failed_waits",
+    "read_hosts",
+    "read_object",
+    "read_scene",
+    "read_with_hosts",
+]
 
 OBJECTS_READ: Final = 2_000
 """The limit of objects that are read. `Scene.unread` counts the others."""
@@ -55,14 +67,16 @@ class Awaited:
 class Scene:
     """The objects of a namespace. Each snapshot is consistent, but they were read one after the other.
 
-    `turned_away` has the failed objects by the pods whose waits have ended there.
+    `failed_waits` has the failed objects by the pods whose waits have ended there. `hosts` are the namespaces that are
+    shared with this one.
     """
 
     namespace: str
     statuses: tuple[Status, ...]
     awaited: Awaited = Awaited()
     unread: int = 0
-    turned_away: dict[str, ObjectRef] = field(default_factory=dict)
+    failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
+    hosts: tuple[Scene, ...] = ()
 
 
 def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
@@ -81,11 +95,31 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
             statuses += read
             unread += more
     awaited = yield from read_awaited(namespace)
-    turned_away: dict[str, ObjectRef] = {}
-    for each in [each for each in statuses if getattr(each, "phase", "") == "Failed"][:LATEST_READ]:
-        history = yield from events(ObjectKeys(namespace, each.kind, each.name, each.key), ITEMS_READ, None)
-        turned_away |= {event.who: each.ref for event in history if event.type == "waited"}
-    return Scene(namespace, tuple(statuses), awaited, unread, turned_away)
+    return Scene(namespace, tuple(statuses), awaited, unread, (yield from read_failed_waits(statuses)))
+
+
+def read_with_hosts(namespace: str, what: str = "") -> Flow[Scene]:
+    """Read a namespace and its hosts. `what` may name an object that comes first. Raises `Unavailable`."""
+    scene = yield from read_scene(namespace, _named(what, namespace))
+    return replace(scene, hosts=tuple((yield from read_hosts(namespace, what))))
+
+
+def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
+    """Read whose waits the failed ones of these objects have ended. Raises `Unavailable`."""
+    found: dict[str, ObjectRef] = {}
+    for status in [status for status in statuses if getattr(status, "phase", "") == "Failed"][:LATEST_READ]:
+        history = yield from events(
+            ObjectKeys(status.namespace, status.kind, status.name, status.key), ITEMS_READ, None
+        )
+        found |= {event.who: status.ref for event in history if event.type == "waited"}
+    return found
+
+
+def _named(what: str, namespace: str) -> ObjectRef | None:
+    try:
+        return ObjectRef.parse(what, namespace)
+    except InvalidInput:
+        return None
 
 
 def read_hosts(guest: str, what: str = "") -> Flow[list[Scene]]:
@@ -95,11 +129,8 @@ def read_hosts(guest: str, what: str = "") -> Flow[list[Scene]]:
     """
     scenes = []
     for host in (yield from hosts(guest)):
-        first = None
-        with suppress(InvalidInput):
-            first = ObjectRef.parse(what, host)
         try:
-            scenes.append((yield from read_scene(host, first)))
+            scenes.append((yield from read_scene(host, _named(what, host))))
         except Unreadable:  # all its guests write there, and none may keep another from explaining its own namespace
             scenes.append(Scene(host, (), unread=1))
         except Unavailable as error:

@@ -288,6 +288,7 @@ def _coming(reader: Reader, phase: str) -> dict[str, Any]:
 
 def _failure(stored: dict[str, Any]) -> Failure:
     """Return a stored failure with values of the right types: users may write anything in their namespace."""
+    stored = {"waited_for": ""} | stored  # format 3 lacks it
     texts = {each.name: str(stored[each.name]) for each in fields(Failure) if each.type == "str"}
     return Failure(at_ms=int(stored["at_ms"]), lost=int(stored["lost"]), **texts)
 

@@ -99,7 +99,7 @@ class BarrierStatus(Status):
     )
 
     phase: BarrierPhase = field(metadata=choice("The phase of the barrier.", "Waiting", "Open", "Failed"))
-    arrived: int = field(metadata=count("The number of arrivals, of a cyclic barrier in this cycle."))
+    arrived: int = field(metadata=count("The number of arrivals; if cyclic, in the current cycle."))
     spec: BarrierSpec = field(metadata=nested_spec())
     waiting: int = field(metadata=count("The number of waiters."))
     cycle: int | None = field(default=None, metadata=count("The current cycle."))
@@ -112,7 +112,7 @@ class BarrierStatus(Status):
     arrivals_total: int = field(metadata=count("The number of arrivals, listed or not."))
     arrivals: tuple[Arrival, ...] = field(default=(), metadata=items("The arrivals.", Arrival))
     missing: tuple[Missing, ...] = field(
-        default=(), metadata=items("Pods that are known to arrive, by their annotations, and have not.", Missing)
+        default=(), metadata=items("The Jobs and pods that are expected to arrive, and have not yet.", Missing)
     )
     failures: tuple[Failure, ...] = field(default=(), metadata=failure_list())
     waiters: tuple[Listener, ...] = field(default=(), metadata=items("The waiters.", Listener))

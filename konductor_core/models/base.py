@@ -321,8 +321,8 @@ class Spec(Checked):
         default=None,
         kw_only=True,
         metadata=duration(
-            "A key is forgotten this long after its last use. The default is 1h for kinds that grant permits, and "
-            "168h for kinds that open.",
+            "A key is forgotten this long after its last use. The default is 1h for semaphores, locks and leases; "
+            "otherwise 168h.",
             minimum_ms=1_000,
             name="keyTTL",
         ),

@@ -70,6 +70,7 @@ def crd(kind: Kind) -> dict[str, Any]:
                         *map(_column, status.columns),
                         _column(Column("Run" if kind.opens else "Key", ".status.key")) | {"priority": 1},
                         _column(_AGE),
+                        *([_column(_BLOCKED)] if kind in {Kind.BARRIER, Kind.WAITGROUP} else ()),
                     ],
                     "schema": {"openAPIV3Schema": _schema(spec, status)},
                 }
@@ -79,6 +80,7 @@ def crd(kind: Kind) -> dict[str, Any]:
 
 
 _AGE: Final = Column("Age", ".metadata.creationTimestamp", "date")
+_BLOCKED: Final = Column("Blocked by", ".status.blockedBy")
 
 
 def _column(column: Column) -> dict[str, Any]:
@@ -246,16 +248,24 @@ _CONDITIONS: Final[dict[str, Any]] = {
         "type": "object",
         "required": ["type", "status", "reason", "lastTransitionTime"],
         "properties": {
-            "type": {"type": "string", "description": "Which condition."},
+            "type": {"type": "string", "description": "The type of the condition."},
             "status": {
                 "type": "string",
                 "enum": ["True", "False", "Unknown"],
                 "description": "True if the condition holds.",
             },
-            "reason": {"type": "string", "description": "Why, in one word."},
-            "message": {"type": "string", "description": "Why, in a sentence."},
-            "lastTransitionTime": {"type": "string", "format": "date-time", "description": "Since when."},
-            "observedGeneration": {"type": "integer", "format": "int64", "description": "Of which generation."},
+            "reason": {"type": "string", "description": "The reason, in one CamelCase word."},
+            "message": {"type": "string", "description": "The reason, for people."},
+            "lastTransitionTime": {
+                "type": "string",
+                "format": "date-time",
+                "description": "Its last change.",
+            },
+            "observedGeneration": {
+                "type": "integer",
+                "format": "int64",
+                "description": "Its generation.",
+            },
         },
     },
 }
@@ -284,8 +294,10 @@ _HELD: Final[dict[str, Any]] = {
     "token": _shown("integer", "The fencing token of its grant."),
 }
 
+_FAILED: Final = {"blockedBy": _shown("string", "The failed Job or pod without which it, or a key, cannot open.")}
 _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
-    Kind.BARRIER: {"progress": _shown("string", "Arrived of expected, such as 3/5.")},
+    Kind.BARRIER: {"progress": _shown("string", "Arrivals and expected arrivals, such as 3/5."), **_FAILED},
+    Kind.WAITGROUP: _FAILED,
     Kind.SEMAPHORE: {
         "phase": _phase(SemaphorePhase, "Paused without permits, Full when all are in use, else Ready."),
         "available": _shown("integer", "The number of free permits."),
@@ -296,7 +308,7 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
         "expires": {
             "type": "string",
             "format": "date-time",
-            "description": "Until when at least, unless released; absent if for ever.",
+            "description": "The earliest expiry of the lease; absent if it never expires.",
         },
     },
     Kind.MUTEX: {"phase": _phase(MutexPhase, "Locked while it has a holder, else Unlocked."), **_HELD},

@@ -22,12 +22,15 @@ class Failure(Named, Model):
     name: str = field(default="", metadata=named())
     reason: str = field(metadata=text("Why it has failed."))
     at_ms: int = field(metadata=moment("The time at which it failed."))
-    lost: int = field(default=0, metadata=count("The arrivals that its Job owes; 0 for a pod without a Job."))
+    lost: int = field(default=0, metadata=count("The arrivals missing because of it; 0 for a pod without a Job."))
     job: str = field(default="", metadata=text("Its Job.", sparse=True))
     pod: str = field(default="", metadata=text("The pod that failed last.", sparse=True))
     container: str = field(default="", metadata=text("The container that failed.", sparse=True))
     cron_job: str = field(default="", metadata=text("The CronJob of its Job.", sparse=True))
     scheduled: str = field(default="", metadata=text("The time for which its Job was scheduled.", sparse=True))
+    waited_for: str = field(
+        default="", metadata=text("The objects that it waited for when it failed, separated by spaces.", sparse=True)
+    )
 
     @property
     def summary(self) -> str:
@@ -46,7 +49,10 @@ class Failure(Named, Model):
         return _command("koncli", "rerun", f"job/{self.job}", "-n", namespace) if self.job else ""
 
     def sentence(self, namespace: str) -> str:
-        """Return the summary with both commands."""
+        """Return the summary with both commands; for a failed wait, with the command that finds its cause."""
+        if self.waited_for:
+            explain = _command("koncli", "explain", self.job or self.shown, "-n", namespace)
+            return f"{self.shown} has failed in its wait for {self.waited_for} (to find the cause: {explain})"
         commands = {"logs": self.logs_command(namespace), "run it again": self.rerun_command(namespace)}
         return f"{self.summary} ({'; '.join(f'{what}: {how}' for what, how in commands.items() if how)})"
 
@@ -59,7 +65,7 @@ def _command(*words: str) -> str:
 
 def failure_policy() -> dict[str, Any]:
     """Describe the field `onFailure` of a spec. The API server must not default it: earlier releases refuse it."""
-    description = "Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits."
+    description = "If failed Jobs keep it from opening: Wait for a rerun (the default), or Fail and end all waits."
     return choice(description, "Wait", "Fail", sparse=True)
 
 

@@ -28,7 +28,7 @@ class Status(Model):
     columns: ClassVar[tuple[Column, ...]]
 
     name: str = field(metadata=text("Name of the object."))
-    key: str = field(default="", metadata=text("The key of a keyed object that this is the state of.", sparse=True))
+    key: str = field(default="", metadata=text("For a keyed object, the key that this status describes.", sparse=True))
     namespace: str = field(metadata=text("Namespace of the object."))
     epoch: str = field(
         metadata=text("The epoch of the object. A new epoch starts with nothing held and nothing arrived.")
@@ -72,7 +72,7 @@ class Listener(Model):
     holder: str = field(metadata=text("The holder that waits."))
     pod: str = field(default="", metadata=text("The pod of the waiter.", sparse=True))
     within: str = field(
-        default="", metadata=text("The holder of the koncli exec around it, outside pods.", sparse=True)
+        default="", metadata=text("Outside pods, the holder of the enclosing koncli exec.", sparse=True)
     )
     since_ms: int = field(metadata=moment("The start time."))
     request: str = field(metadata=text("The ID of the request."))

@@ -42,7 +42,7 @@ class OnceStatus(PermitStatus):
     failed_by: str | None = field(default=None, metadata=text("The runner that failed last.", sparse=True))
     reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True))
     listening: int = field(default=0, metadata=count("The number of waiters that would not run it themselves."))
-    listeners: tuple[Listener, ...] = field(default=(), metadata=items("These waiters.", Listener))
+    listeners: tuple[Listener, ...] = field(default=(), metadata=items("Waiters that do not run it.", Listener))
 
     @property
     def phase(self) -> OncePhase:

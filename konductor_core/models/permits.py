@@ -78,17 +78,17 @@ class Holder(Model):
     uid: str = field(default="", metadata=text("The uid of the pod.", sparse=True))
     node: str = field(default="", metadata=text("The node of the pod.", sparse=True))
     within: str = field(
-        default="", metadata=text("The holder of the koncli exec around it, outside pods.", sparse=True)
+        default="", metadata=text("Outside pods, the holder of the enclosing koncli exec.", sparse=True)
     )
     pending: bool = field(
         default=False, metadata=flag("Granted to a waiter that has not confirmed it yet.", sparse=True)
     )
-    client: str = field(default="", metadata=text("The ID of the client that has named this holder.", sparse=True))
+    client: str = field(default="", metadata=text("The ID of the client that holds the lease.", sparse=True))
     members: tuple[LeaseMember, ...] = field(
-        default=(), metadata=items("Those that share the lease, in place of its pod.", LeaseMember, sparse=True)
+        default=(), metadata=items("The pods and clients that share the lease.", LeaseMember, sparse=True)
     )
     hold: bool = field(
-        default=False, metadata=flag("It outlasts its members, as konductor.io/hold-until asks.", sparse=True)
+        default=False, metadata=flag("True if konductor.io/hold-until keeps it between pods.", sparse=True)
     )
     superseded_by: str = field(default="", metadata=text("The newer holder that has asked it to stop.", sparse=True))
 
@@ -117,7 +117,7 @@ class Waiter(Model):
     pod: str = field(default="", metadata=text("The pod, where known.", sparse=True))
     namespace: str = field(default="", metadata=text("The namespace of the pod, if it is another.", sparse=True))
     within: str = field(
-        default="", metadata=text("The holder of the koncli exec around it, outside pods.", sparse=True)
+        default="", metadata=text("Outside pods, the holder of the enclosing koncli exec.", sparse=True)
     )
     followers: tuple[LeaseMember, ...] = field(
         default=(), metadata=items("The other members of the holder that wait with it.", LeaseMember, sparse=True)

@@ -41,7 +41,7 @@ class SemaphoreSpec(Spec):
     window_ms: int | None = field(
         default=None,
         metadata=duration(
-            "Grant at most `permits` in any time of this length, however long they are used. Nothing is renewed or "
+            "Rate limit: at most `permits` grants per sliding window of this length. Nothing is renewed or "
             "released, and ttl has no effect.",
             minimum_ms=100,
         ),

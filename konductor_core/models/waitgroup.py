@@ -97,7 +97,7 @@ class WaitGroupStatus(Status):
     members: tuple[Member, ...] = field(default=(), metadata=items("The named members that are not done.", Member))
     missing: tuple[Missing, ...] = field(
         default=(),
-        metadata=items("Pods that are known to be done at their end, by their annotations, and are not.", Missing),
+        metadata=items("The Jobs and pods that are expected to finish, and have not yet.", Missing),
     )
     failures: tuple[Failure, ...] = field(default=(), metadata=failure_list())
     waiters: tuple[Listener, ...] = field(default=(), metadata=items("The waiters.", Listener))

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.check.commands import PROGRAM, steps_of
-from konductor_core.errors import InvalidInput, Superseded
+from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout
 from konductor_core.gates.facts import is_interrupted
 from konductor_core.pods.annotations import (
     ACQUIRER,
@@ -48,6 +49,7 @@ __all__ = [
 UNKNOWN: Final = "*"
 """The arrival ID of a command that takes it from a variable, or has none."""
 _ENDED: Final = frozenset({"Succeeded", "Failed"})
+_OBJECT: Final = re.compile(r"\b(?:barrier|waitgroup|gate|once|semaphore|lease|mutex|rwmutex)/[^\s,;]*[^\s,;:.]")
 MESSAGE_LENGTH: Final = 600
 COMMAND_LENGTH: Final = 65_536
 """The longest command, in characters, that is searched for calls of koncli."""
@@ -85,7 +87,7 @@ class Attempt:
 
     `work` and `is_pool` are what the webhook has found; a pod of an earlier release has no `work`. `phase` is that of
     its main containers, and `finished` is true once they were seen ended with nothing stopping them. `stopped` says
-    what is stopping it, if anything.
+    what is stopping it, if anything. Its annotations have `awaited` some objects, and its commands make `called_waits`.
 
     With `stops_on_loss`, Konductor stops the pod when it has `lost_lease`. Whether its keeper has done that is only
     known when the keeper has ended; until then the pod `awaits_keeper`.
@@ -96,6 +98,7 @@ class Attempt:
     uid: str
     targets: tuple[ArrivalTarget, ...]
     awaited: tuple[str, ...] = ()
+    called_waits: tuple[str, ...] = ()
     run: str = ""
     job: str = ""
     job_uid: str = ""
@@ -158,6 +161,20 @@ class Attempt:
         stopped = LEASE_LOST if self.lost_lease and self.stopped != SUPERSEDED else self.stopped
         return ", ".join(filter(None, (stopped and f"the pod was stopped ({stopped})", container and exited)))
 
+    def failed_waits(self, *, is_past_deadline: bool = False) -> list[str]:
+        """Return the objects in whose wait it may have failed, with its run. Only a closed one can have been that."""
+        container, code, _, message = self.exit
+        is_own, has_given_up = container.startswith("konductor-"), code in {WaitTimeout.exit_code, Failed.exit_code}
+        if has_given_up and is_own and (named := _OBJECT.search(message)):
+            return [named[0]]
+        waits: tuple[str, ...] = ()
+        if is_past_deadline or self.stopped in {"DeadlineExceeded", "WaitFailed", "WaitTimedOut"}:
+            waits = self.awaited if is_own or not container else ()
+        elif has_given_up:
+            waits = self.awaited if is_own else self.called_waits
+        refs = [ObjectRef.parse(wait, self.namespace) for wait in waits]
+        return [ref._replace(key=ref.key or self.run).id for ref in refs]
+
     def object_of(self, target: ArrivalTarget) -> ObjectRef:
         """Return the object of one of its targets, without the run."""
         return ObjectRef.parse(target.object, self.namespace)
@@ -193,6 +210,7 @@ class Attempt:
             uid=metadata["uid"],
             targets=targets,
             awaited=tuple(wait.id for wait in asked.waits),
+            called_waits=tuple(step.ref.id for step in called(spec, metadata["namespace"]) if step.verb == "wait"),
             run=asked.run,
             job=job.get("name", ""),
             job_uid=job.get("uid", ""),

@@ -138,6 +138,7 @@ class Workload:
             at_ms=pod.ended_ms,
             pod=pod.name if has_logs or job is None else "",
             container=pod.exit.container,
+            waited_for=" ".join(pod.failed_waits(is_past_deadline=bool(job and job.reason == "DeadlineExceeded"))),
         )
         if job is None:
             return failure

@@ -31,7 +31,7 @@ UNIT: Final = 10_000
 MORE: Final = "more"
 """The key of the data with the fields that format 3 lacks. A controller of that release refuses unknown fields."""
 _LATER_FIELDS: Final = {
-    Attempt: ("awaited", "stops_on_loss", "lost_lease", "awaits_keeper"),
+    Attempt: ("awaited", "called_waits", "stops_on_loss", "lost_lease", "awaits_keeper"),
     Job: (
         "size",
         "is_controlled",
@@ -99,7 +99,7 @@ def _fields_of(pod: Attempt) -> dict[str, Any]:
 def _attempt(fields: dict[str, Any]) -> Attempt:
     targets = tuple(ArrivalTarget(*each) for each in fields.pop("goals"))
     pod = Attempt(**fields, targets=targets)
-    return replace(pod, awaited=tuple(pod.awaited), exit=Exit(*pod.exit))
+    return replace(pod, awaited=tuple(pod.awaited), called_waits=tuple(pod.called_waits), exit=Exit(*pod.exit))
 
 
 def _job(fields: dict[str, Any], deleted_ms: int) -> Job:

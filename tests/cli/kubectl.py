@@ -4,6 +4,7 @@
 
 CONTEXT/NAMESPACE     the content of the Secret in a namespace, as JSON
 addresses             JSON: `pod/x:port` or `service/x:port` → port of this machine; an IP address → `pod/x`
+deployments           JSON: a name → Konductor's Deployment
 refusal               JSON: a word of the arguments → the error of such a call
 login                 text of a login program, which waits until this file is removed
 hangs                 while this exists, new connections are accepted, and nothing is forwarded
@@ -104,6 +105,10 @@ def _main(folder: Path, context: str, timeout: str, *arguments: str) -> None:
         calls.write(" ".join((context, *arguments)) + "\n")
     if (login := folder / "login").exists():
         _log_in(login)
+    _answer(folder, context, arguments)
+
+
+def _answer(folder: Path, context: str, arguments: tuple[str, ...]) -> None:
     for word, text in _read(folder, "refusal").items():
         if word in arguments:
             _fail(text)
@@ -112,6 +117,8 @@ def _main(folder: Path, context: str, timeout: str, *arguments: str) -> None:
     elif arguments[:2] == ("get", "pods"):
         address = arguments[4].rpartition("=")[2]
         print(_read(folder, "addresses").get(address, ""))  # noqa: T201
+    elif arguments[:2] == ("get", "deployments"):
+        print(json.dumps({"items": [*_read(folder, "deployments").values()]}))  # noqa: T201
     elif arguments[:2] == ("get", "namespaces"):
         for path in sorted((folder / context.partition("=")[2]).iterdir()):
             print(f"namespace/{path.name}")  # noqa: T201

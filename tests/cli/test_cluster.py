@@ -376,3 +376,15 @@ def test_a_rehearsal_asks_no_cluster(cli: Cli, kubectl: Kubectl) -> None:
     ran = cli.ok("local", "run", "-", "--then", "koncli barrier status b", stdin=json.dumps(manifest))
     assert "Open" in ran.out + ran.err
     assert kubectl.calls == []
+
+
+@pytest.mark.parametrize("ready, code, verdict", [(2, 0, "ok"), (0, 6, "fail")])
+def test_doctor_checks_the_installation_and_says_what_a_new_namespace_lacks(cli, kubectl, ready, code, verdict):
+    kubectl.context("dev", "fresh")
+    metadata = {"namespace": "etl", "name": "konductor-controller"}
+    body = {"metadata": metadata, "spec": {"replicas": 2}, "status": {"readyReplicas": ready}}
+    kubectl.write("deployments", {"controller": body})
+    result = cli("doctor", "--context=dev", "-o", "json")
+    checks = {check["name"]: check for check in result.json["checks"]}
+    assert (result.code, checks["install"]["verdict"], checks["connection"]["verdict"]) == (code, verdict, "ok")
+    assert "kubectl label namespace fresh konductor.io/enabled=true" in checks["namespace"]["remedy"]

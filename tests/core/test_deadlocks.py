@@ -150,7 +150,7 @@ def test_waiters_of_a_barrier_that_block_its_missing_arrivals_are_a_likely_deadl
     assert found.summary == (
         "likely a deadlock: w3 waits for semaphore/s, which w1 holds; w1 waits for barrier/b, where w3 has not arrived"
     )
-    assert "koncli barrier arrive b w3" in commands(found)
+    assert commands(found)[0] == "koncli semaphore force-release s w1"
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_a_member_that_a_waiter_of_its_group_blocks_is_a_likely_deadlock() -> No
     assert found.summary == (
         "likely a deadlock: w waits for waitgroup/g, of which m1 is a member; m1 waits for mutex/m, which w holds"
     )
-    assert "koncli waitgroup done g m1" in commands(found)
+    assert commands(found) == ["koncli mutex force-release m w"]
 
 
 def test_leases_without_an_end_are_not_waited_for() -> None:

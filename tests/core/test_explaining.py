@@ -52,7 +52,8 @@ def test_a_waiter_behind_another_learns_its_name_and_its_request() -> None:
     found = told("small", permits(Kind.SEMAPHORE, "s", (lease("a"),), queue))
     assert lines(found)[:2] == [
         "small has waited for semaphore/s for 3s: it wants 1 permit, 1 of 2 is free; it is number 2 of 2 in the queue",
-        "  big has stood before it for 3s and wants 2 permits; turns are taken in order, so no request may pass it",
+        "  big is ahead in the queue, waiting for 3s, and wants 2 permits; "
+        "the queue is first in, first out, so no request may pass it",
     ]
 
 
@@ -71,7 +72,7 @@ def test_a_priority_that_does_not_pass_an_old_waiter_is_told_the_rule(given, lim
     spec = MutexSpec.from_dict({"maxBypass": given})
     queue = (waiter("slow", age=70_000), waiter("urgent", 2, priority=1000))
     assert lines(told("urgent", permits(Kind.MUTEX, "m", (lease("a"),), queue, spec=spec)))[1] == (
-        "  slow has stood before it for 1m10s; priority 1000 does not pass it, "
+        "  slow is ahead in the queue, waiting for 1m10s; priority 1000 does not pass it, "
         f"because it has waited longer than {limit}"
     )
 
@@ -81,7 +82,8 @@ def test_a_reader_waits_behind_a_queued_writer() -> None:
     found = told("r2", permits(Kind.RWMUTEX, "x", (lease("r1", mode="read"),), queue))
     assert lines(found) == [
         "r2 has waited for rwmutex/x for 3s: it wants to read; it is number 2 of 2 in the queue",
-        "  w has stood before it for 3s and wants to write; turns are taken in order, so no request may pass it",
+        "  w is ahead in the queue, waiting for 3s, and wants to write; "
+        "the queue is first in, first out, so no request may pass it",
         "  r1 has held rwmutex/x to read for 1m; the lease expires in 4m, unless it is renewed",
     ]
 
@@ -137,7 +139,7 @@ def test_the_chain_continues_with_the_wait_of_a_holder() -> None:
         "      a has held mutex/n for 1m; the lease expires in 4m, unless it is renewed",
     ]
     assert found.deadlock is None
-    assert commands(found) == ["koncli mutex force-release m b", "koncli mutex force-release n a"]
+    assert commands(found) == ["koncli mutex force-release n a"]
 
 
 def test_a_barrier_names_its_arrivals_and_the_possible_missing_ones() -> None:
@@ -145,26 +147,26 @@ def test_a_barrier_names_its_arrivals_and_the_possible_missing_ones() -> None:
     found = told("x", b, mutex("m", "z", "w"))
     assert lines(found)[:3] == [
         "x has waited for barrier/b for 2s: 2 of 5 have arrived (x and y), 3 are missing; it fails in 1h",
-        "  active here, but not among the arrivals: w (waits for mutex/m) and z (holds mutex/m)",
+        "  the missing may include w and z",
         "    w has waited for mutex/m for 3s: it is next",
     ]
-    assert commands(found)[0] == "koncli barrier arrive b ID"
+    assert commands(found) == ["kubectl -n etl get jobs"]
 
 
-def test_a_missing_arrival_that_is_known_is_named_with_the_command_that_counts_once() -> None:
+def test_a_missing_arrival_that_is_known_is_named_and_not_arrived_for() -> None:
     found = told("barrier/b", barrier("b", 2, ("x",), ("w", "v"), missing=(Missing(id="uid-1", name="load-7bx2k"),)))
     assert lines(found) == [
         "barrier/b: 1 of 2 have arrived, 1 is missing: load-7bx2k",
         "  w has waited for barrier/b for 2s",
         "  v has waited for barrier/b for 2s",
     ]
-    assert commands(found) == ["koncli barrier arrive b uid-1"]
+    assert commands(found) == ["kubectl -n etl get pods"]
 
 
 def test_a_command_that_a_holder_runs_is_not_missing_besides_its_holder() -> None:
     lock = permits(Kind.MUTEX, "m", (lease("z"),), (waiter("inner", within="w"),))
     found = told("x", barrier("b", 2, ("x",), ("x",)), lock)
-    assert "  active here, but not among the arrivals: w (waits for mutex/m) and z (holds mutex/m)" in lines(found)
+    assert "  the missing may include w and z" in lines(found)
 
 
 @pytest.mark.parametrize(
@@ -185,7 +187,7 @@ def test_a_command_that_a_holder_runs_is_not_missing_besides_its_holder() -> Non
     ids=["long", "failed", "open", "cyclic", "quorum"],
 )
 def test_the_state_of_a_barrier_is_described(made: Any, sentence: str) -> None:
-    assert lines(told("barrier/b", made)) == [f"barrier/b: {sentence}", "  no request waits for barrier/b"]
+    assert lines(told("barrier/b", made)) == [f"barrier/b: {sentence}", "  nothing waits for barrier/b"]
 
 
 def test_a_wait_group_names_its_unfinished_members_and_their_waits() -> None:
@@ -236,8 +238,8 @@ def test_an_object_shows_who_holds_it_and_a_few_of_those_who_wait() -> None:
     shown = lines(found)
     assert shown[0] == "mutex/m: it is locked"
     assert [line.split()[0] for line in shown if "has waited" in line] == ["w0", "w1", "w2", "w3", "w4"]
-    assert shown[-1] == "  2 more wait for mutex/m"
-    assert lines(told("mutex/m", mutex("m"))) == ["mutex/m: it is unlocked", "  no request waits for mutex/m"]
+    assert shown[-1] == "  2 more waiting for mutex/m"
+    assert lines(told("mutex/m", mutex("m"))) == ["mutex/m: it is unlocked", "  nothing waits for mutex/m"]
 
 
 def test_a_long_chain_is_cut_with_a_note() -> None:
@@ -271,7 +273,7 @@ def test_a_pod_is_found_by_its_name_under_any_holder_name() -> None:
         ),
         (
             "mutex/indx",
-            "mutex/indx does not exist in namespace etl, and no request waits for it",
+            "mutex/indx does not exist in namespace etl, and nothing waits for it",
             "did you mean mutex/index?",
         ),
         (
@@ -304,7 +306,7 @@ def test_one_that_has_arrived_and_wants_nothing_more_is_known() -> None:
 def test_a_job_that_a_barrier_misses_is_known_and_so_is_its_pod(name: str) -> None:
     found = told(name, barrier("b", 2, ("x",), missing=(Missing("uid", "extract"),)))
     assert lines(found) == [f"{name} waits for nothing and holds nothing; it is missing at barrier/b"]
-    assert commands(found) == ["koncli barrier arrive b uid"]
+    assert commands(found) == []
 
 
 def test_the_chain_continues_with_the_pod_of_a_job_that_a_wait_group_waits_for() -> None:
@@ -312,4 +314,4 @@ def test_the_chain_continues_with_the_pod_of_a_job_that_a_wait_group_waits_for()
     found = told("w", shards, mutex("m", "w", "shard-x7k2p"))
     assert lines(found)[1].startswith("  shard-x7k2p has waited for mutex/m")
     assert found.summary.startswith("likely a deadlock: w waits for waitgroup/g, of which shard-x7k2p is a member")
-    assert "koncli waitgroup done g uid" in commands(found)
+    assert commands(found) == ["koncli mutex force-release m w"]

@@ -101,9 +101,10 @@ def test_hints_name_the_namespace_of_a_guests_pod() -> None:
     found = told("w", held, awaited=Awaited(obstacles=(Obstacle(pod, "of the host"),)))
     assert f"@a/h (pod {pod} of namespace a) has held" in lines(found)[1]
     assert "of the host" not in "".join(lines(found))
-    assert "deployment/shop of namespace a holds" in found.remedies[0].text
+    assert found.remedies[1].command == f"kubectl -n a delete pod {pod}"
+    assert "deployment/shop starts a pod" in found.remedies[1].risk
     found = told("w", held, awaited=Awaited(obstacles=(Obstacle(f"@a/{pod}", "no image"),)))
-    assert commands(found) == [f"kubectl -n a delete pod {pod}"]
+    assert commands(found) == [f"kubectl -n a {verb} pod {pod}" for verb in ("describe", "delete")]
 
 
 def test_the_past_has_a_row_for_the_pod_of_each_namespace() -> None:
@@ -121,9 +122,9 @@ def test_a_waiter_at_the_cap_waits_for_its_own_namespace() -> None:
         "2 of 2 permits held by @a/x and @a/y; it is number 1 of 1 in the queue, and other namespaces pass it"
     )
     assert about(found, "holder") == ["@a/x", "@a/y"]
-    assert commands(found)[:2] == [f"koncli semaphore force-release db @a/{name}" for name in "xy"]
-    assert "--permits 4 " in commands(found)[2]
-    assert commands(found)[2].endswith("--max-per-namespace 3")
+    assert commands(found)[2:4] == [f"koncli semaphore force-release db @a/{name}" for name in "xy"]
+    assert "--permits 4 " in commands(found)[4]
+    assert commands(found)[4].endswith("--max-per-namespace 3")
 
 
 def test_the_cap_counts_for_the_host_and_for_starts() -> None:

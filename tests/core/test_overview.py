@@ -30,10 +30,10 @@ def test_deadlocks_come_first_then_what_never_ends_by_itself_then_the_longest_wa
     )
     assert [each.text for each in found.stuck] == [
         "deadlock: q waits for mutex/a, which p holds; p waits for mutex/b, which q holds",
-        "semaphore/paused: 1 request waits for 3s: it is paused: it has no permits",
-        "mutex/absent: 1 request waits for 1s: it does not exist yet",
-        "mutex/long: 2 requests wait, the longest for 12m: it is locked, by x",
-        "mutex/short: 1 request waits for 2s: it is locked, by x",
+        "semaphore/paused: 1 waiting for 3s: it is paused: it has no permits",
+        "mutex/absent: 1 waiting for 1s: it does not exist yet",
+        "mutex/long: 2 waiting, longest for 12m: it is locked, by x",
+        "mutex/short: 1 waiting for 2s: it is locked, by x",
     ]
     assert [(each.deadlock, each.waiting) for each in found.stuck[:2]] == [(True, 2), (False, 1)]
 
@@ -49,7 +49,7 @@ def test_each_of_several_deadlocks_is_listed_once() -> None:
 @pytest.mark.parametrize("arrived,text", [((), "0 of 2 have arrived, 2 are missing"), (("a",), "1 is missing")])
 def test_a_barrier_says_how_many_are_missing(arrived: tuple[str, ...], text: str) -> None:
     found = seen(barrier("b", 2, arrived, ("w",)))
-    assert found.stuck[0].text.startswith("barrier/b: 1 request waits for 2s: ")
+    assert found.stuck[0].text.startswith("barrier/b: 1 waiting for 2s: ")
     assert text in found.stuck[0].text
 
 

@@ -55,6 +55,7 @@ def test_containers_inherit_only_path_home_lang_and_term(local: Local) -> None:
             "KONDUCTOR_ARRIVAL_ID",
             "KONDUCTOR_ARRIVAL_NAME",
             "KONDUCTOR_CONFIG",
+            "KONDUCTOR_JOB_STAMP",
             "KONDUCTOR_NAMESPACE",
             "KONDUCTOR_REDIS_URL",
         ),

@@ -145,7 +145,7 @@ async def test_a_pod_nested_to_the_limit_of_the_parser_gets_an_answer(kind: tupl
             assert status in {200, 400}
 
 
-async def test_a_review_that_is_too_large_or_no_json_by_its_type_is_turned_away() -> None:
+async def test_a_review_that_is_too_large_or_no_json_by_its_type_is_failed_waits() -> None:
     async with serving() as served:
         status, document = await served.post("/mutate", b" " * (MAX_BODY + 1))
         assert (status, document["code"]) == (413, "invalid-input")

@@ -93,13 +93,13 @@ function nameOf(node) {
   return node.id || node.getAttribute?.("aria-labelledby") || "";
 }
 
-// Makes an element like `next`, and keeps what is the same: focus, selection and scroll positions stay.
+// Makes an element like `next`, and keeps what is the same: focus, selection, scrolling and open folds stay.
 function update(element, next, isRoot = false) {
   for (const { name, value } of isRoot ? [] : [...next.attributes]) {
     if (element.getAttribute(name) !== value) element.setAttribute(name, value);
   }
   for (const { name } of isRoot ? [] : [...element.attributes]) {
-    if (!next.hasAttribute(name)) element.removeAttribute(name);
+    if (!next.hasAttribute(name) && name !== "open") element.removeAttribute(name);
   }
   const known = new Map([...element.children].filter(nameOf).map((child) => [nameOf(child), child]));
   const wanted = new Set([...next.children].map(nameOf).filter(Boolean));

@@ -13,11 +13,11 @@ if TYPE_CHECKING:
 
 __all__ = ["Drawing", "draw"]
 
-WIDTH: Final = 216
-HEIGHT: Final = 46
-GAP_X: Final = 48
-GAP_Y: Final = 16
-LAYERS: Final = 5
+WIDTH: Final = 162
+HEIGHT: Final = 58
+GAP_X: Final = 28
+GAP_Y: Final = 12
+LAYERS: Final = 7
 """Layers that fit next to each other on most screens. Parts of the graph without a connection share this width."""
 ALIKE: Final = 6
 """Jobs that do the same and are in the same state are one box if there are more of them than this."""
@@ -35,12 +35,11 @@ class Box:
     x: float
     y: float
 
-    @property
-    def lines(self) -> tuple[str, str]:
-        """The text in the box, as far as it fits: the name, and the state of all its jobs."""
-        return _fitting(self.name), _fitting(
-            f"and {self.count - 1} more: {self.state}" if self.count > 1 else self.state
-        )
+    def lines(self, run: str = "") -> tuple[str, str, str]:
+        """Return the text in the box, as far as it fits: an object's kind, the name without the run, and the state."""
+        kind, _, name = self.name.partition("/") if self.is_object else ("", "", self.name)
+        state = f"and {self.count - 1} more: {self.state}" if self.count > 1 else self.state
+        return kind, _fitting(name.removesuffix(f"/{run}")), _fitting(state)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +89,7 @@ def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]]) -> Drawing:
 
 def _fitting(text: str) -> str:
     """Shorten a text in the middle, as its end says more."""
-    return text if len(text) <= 29 else f"{text[:15]}…{text[-13:]}"
+    return text if len(text) <= 22 else f"{text[:11]}…{text[-10:]}"
 
 
 _VERBS: Final = {"arrives": "arrives at", "waits": "waits for", "holds": "holds", "opens": "opens"}

@@ -12,6 +12,7 @@ from konductor_core.explain.sentences import named
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from koncli.ui.uses import Use
     from konductor_core.models import Status
 
 __all__ = ["Grid", "grid"]
@@ -20,23 +21,27 @@ RUNS_SHOWN: Final = 20
 
 
 class Cell(NamedTuple):
-    """One stage of one run. `failed` names the participants that have."""
+    """One stage of one run. `failed` names the participants that have; its `tone` is `upstream` if in a wait."""
 
     object: str
     phase: str
     progress: str
     failed: str
+    tone: str
 
 
 class Grid(NamedTuple):
-    """The stages in the order in which they open, and the cells of each run by stage, the newest run first."""
+    """The stages in the order of their dependencies, and the cells of each run by stage, the newest run first."""
 
     stages: list[str]
     runs: dict[str, dict[str, Cell]]
 
 
-def grid(statuses: Iterable[Status]) -> Grid:
-    """Return the grid of these objects. Of two snapshots of one key, the later one counts."""
+def grid(statuses: Iterable[Status], uses: Iterable[Use] = ()) -> Grid:
+    """Return the grid of these objects. Of two snapshots of one key, the later one counts.
+
+    Stages that no `uses` connect are in the order in which they have opened.
+    """
     runs: defaultdict[str, dict[str, Status]] = defaultdict(dict)
     for status in statuses:
         if status.key and status.kind.opens:
@@ -48,7 +53,27 @@ def grid(statuses: Iterable[Status]) -> Grid:
         for place, status in enumerate(sorted(stages.values(), key=_order, reverse=True), 1):
             lead[status.ref.parent.id] += place
     cells = {run: {stage: _cell(each) for stage, each in stages.items()} for run, stages in shown.items()}
-    return Grid([stage for stage, _ in lead.most_common()], cells)
+    return Grid(_in_order([stage for stage, _ in lead.most_common()], uses), cells)
+
+
+def _in_order(stages: list[str], uses: Iterable[Use]) -> list[str]:
+    """Sort stages by the number of stages before them. One is before another if a Job leads from it to that."""
+    after: defaultdict[str, set[str]] = defaultdict(set)
+    for use in uses:
+        stage = "/".join(use.object.split("/")[:2])
+        if use.how == "waits":
+            after[stage].add(use.actor)
+        elif use.how != "holds":
+            after["/".join(use.actor.split("/")[:2]) if use.how == "opens" else use.actor].add(stage)
+    before: Counter[str] = Counter()
+    for stage in stages:
+        reached, todo = {stage}, [stage]
+        while todo:
+            name = todo.pop()
+            todo += after[name] - reached
+            reached |= after[name]
+        before.update(reached)
+    return sorted(stages, key=before.__getitem__)
 
 
 def _order(status: Status) -> tuple[float, int]:
@@ -56,5 +81,7 @@ def _order(status: Status) -> tuple[float, int]:
 
 
 def _cell(status: Status) -> Cell:
-    failed = named([each.shown for each in failures(status)])
-    return Cell(status.ref.id, getattr(status, "phase", ""), share_of(status).text, failed)
+    failed, phase = failures(status), getattr(status, "phase", "")
+    tone = "upstream" if failed and all(each.waited_for for each in failed) else "failed"
+    names = named([each.shown for each in failed])
+    return Cell(status.ref.id, phase, share_of(status).text, names, tone if failed or phase == "Failed" else "")

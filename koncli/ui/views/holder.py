@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from koncli.ui.views.objects import explained
 from konductor_core.errors import NotFound
 from konductor_core.explain.deeds import deed
+from konductor_core.explain.explanation import explain_in
 from konductor_core.explain.sentences import amount, reason, taking_part
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from koncli.ui.state import State
 
 __all__ = ["view"]
@@ -19,20 +17,20 @@ __all__ = ["view"]
 DEEDS_SHOWN: Final = 100
 
 
-def view(state: State, name: str, runnable: Callable[[str], str]) -> dict[str, Any]:
+def view(state: State, name: str) -> dict[str, Any]:
     """Return the content of holder.html. Raises `NotFound` for a name under which nothing is known."""
     graph, past = state.graph, state.past.of(name)
     holders = sorted(graph.names().get(name, {name}))
     held = {id(each): each for holder in holders for each in graph.held_by(holder)}
     waits = {id(each): each for holder in holders for each in graph.waits_of(holder)}
     try:
-        present = explained(state, name, runnable, is_holder=True)
+        explanation = explain_in(graph, name, is_holder=True)
     except NotFound:
         if not past:
             raise
-        present = {"explanation": None, "remedies": ()}
+        explanation = None
     return {
-        **present,
+        "explanation": explanation,
         "name": name,
         "held": [(each, amount(each.ref.kind, each.lease.permits, each.lease.mode)) for each in held.values()],
         "waits": [(each, reason(graph, each)) for each in waits.values()],

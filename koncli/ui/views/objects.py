@@ -17,13 +17,13 @@ from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, Semap
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from koncli.ui.state import State
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["explained", "view"]
+__all__ = ["view"]
 
 EVENTS_SHOWN: Final = 25
 ROWS_SHOWN: Final = 500
@@ -36,20 +36,20 @@ _SHOWN_ELSEWHERE: Final = frozenset(
 """Fields of `koncli status` that the head of the page or a table has."""
 
 
-def view(state: State, ref: ObjectRef, keys: Sequence[Status], runnable: Callable[[str], str]) -> dict[str, Any]:
+def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]:
     """Return the content of object.html. `keys` are those of a keyed object.
 
     Raises `NotFound` if the object does not exist and no request waits for it.
     """
-    content = explained(state, ref.id, runnable)
+    explanation = explain_in(state.graph, ref.id)
     status, events = state.graph.statuses.get(ref), state.histories.get(ref, ())
     waiting = state.graph.waiting(ref)
     is_keyed = status is not None and status.spec.keyed and not ref.key
     # The table of keys says all about a keyed object for which nothing waits. That of holders does for most locks.
-    is_plain = isinstance(status, PermitStatus) and all(link.depth < 2 for link in content["explanation"].chain)
+    is_plain = isinstance(status, PermitStatus) and all(link.depth < 2 for link in explanation.chain)
     return {
-        **content,
-        "is_explained": waiting > 0 or not (is_keyed or is_plain),
+        "explanation": explanation,
+        "is_explained": bool(explanation.causes) or not (is_keyed or is_plain),
         "ref": ref,
         "status": status,
         "glance": status and glance(state, status),
@@ -65,13 +65,6 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status], runnable: Callabl
         "load": chart(status, events, state.graph) if isinstance(status, SemaphoreStatus) else None,
         "events": [(event, _facts(ref, event)) for event in reversed(events[-EVENTS_SHOWN:])],
     }
-
-
-def explained(state: State, what: str, runnable: Callable[[str], str], *, is_holder: bool = False) -> dict[str, Any]:
-    """Return the explanation of an object, a pod or a holder, with commands that can be run as they are."""
-    found = explain_in(state.graph, what, is_holder=is_holder)
-    remedies = [(each.text, runnable(each.command) if each.command else "") for each in found.remedies]
-    return {"explanation": found, "remedies": remedies}
 
 
 def _fields(status: Status) -> list[tuple[str, str]]:

@@ -44,7 +44,6 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
     except InvalidInput as error:
         found, problem = [], error.message
     return {
-        "stuck": state.overview.stuck,
         "rows": [_row(state, status) for status in (found if query.get("all") else found[:ROWS_SHOWN])],
         "found": len(found),
         "every": f"?{urlencode({**wanted, 'all': 1})}",

@@ -65,10 +65,11 @@ def view(
         states |= _past_states(run, job_of, is_over=is_over) if run else {}
         states |= _states(state, present, job_of)
         states |= {job: (phase.lower(), phase) for job, phase in ended.items()}
+    shown |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     try:
-        return {"drawing": draw(uses, states), "is_over": is_over, **shown}
+        return {"drawing": draw(uses, states), **shown}
     except ImportError:
-        return {"drawing": None, "install": install("ui"), "is_over": is_over, **shown}
+        return {"drawing": None, "install": install("ui"), **shown}
 
 
 def _job_of(planned: Collection[str], actor: str) -> str:
@@ -124,6 +125,9 @@ def _present(state: State, job_of: JobOf) -> Iterator[Use]:
     for status in state.scene.statuses:
         for name in _participants(status):
             yield Use(job_of(name), status.ref.id, "arrives")
+        for failure in failures(status):
+            awaited = (name for name in failure.waited_for.split() if name in state.objects)
+            yield from (Use(job_of(failure.shown), name, "waits") for name in awaited)
 
 
 def _participants(status: object) -> Iterable[str]:
@@ -154,5 +158,10 @@ def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
     for use in sorted(present, key=lambda use: list(_DOING).index(use.how), reverse=True):
         word = "expected" if use.how == "arrives" and use.actor in missing else _DOING[use.how]
         found[use.actor] = word, word
-    failed = (job_of(each.shown) for status in state.scene.statuses for each in failures(status))
-    return found | dict.fromkeys(failed, ("failed", "failed"))
+    upstream, failed = ("upstream failed", "upstream"), ("failed", "failed")
+    found |= {job_of(pod): upstream for pod in state.graph.failed_waits}
+    for status in state.scene.statuses:
+        found |= {job_of(each.shown): upstream if each.waited_for else failed for each in failures(status)}
+        if failures(status) and all(each.waited_for for each in failures(status)):
+            found[status.ref.id] = share_of(status).text, "upstream"
+    return found

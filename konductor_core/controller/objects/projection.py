@@ -92,6 +92,8 @@ def project(
     if keys is not None:
         document = {name: value for name, value in document.items() if name not in _LISTS}
         document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_keys(keys, room)}
+    if blocked := next(filter(None, map(_blocked_by, (shown, *(keys.statuses if keys else ())))), ""):
+        document["blockedBy"] = blocked
     document["observedGeneration"] = generation
     problem = problem or _lasting(before, document, generation)
     is_short = room < MAX_BYTES and any(
@@ -102,6 +104,18 @@ def project(
         conditions.append(_Condition("Durable", holds=False, reason=EVICTS, message=eviction))
     document["conditions"] = _merge(conditions, before, generation, status.now_ms)
     return document
+
+
+def _blocked_by(status: Status) -> str:
+    """Return the failed participant without which an object cannot open, or nothing."""
+    if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
+        return ""
+    spare = status.spec.expected - status.spec.needed if isinstance(status, BarrierStatus) else 0
+    if sum(max(1, failure.lost) for failure in status.failures) <= spare:
+        return ""
+    first, *others = sorted(status.failures, key=lambda failure: bool(failure.waited_for))
+    text = f"{first.shown[:100]}{f' and {len(others)} more' if others else ''}"
+    return f"{text} {'failed waiting' if first.waited_for else 'failed'}" + (f" ({status.key})" if status.key else "")
 
 
 def _keys(keys: KeysStatus, room: int) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Reports of long waits: each pod that waits gets an Event with the reason that `koncli explain` gives.
+"""Reports of long waits: each pod that waits gets an Event with the cause that `koncli explain` gives.
 
 Waits for objects that do not exist are reported sooner, and in the metrics: their names may be misspelt. While Redis
 refuses writes, pods cannot even queue, so the pods that have not started yet are told that.
@@ -13,19 +13,23 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import Unavailable
 from konductor_core.explain import sentences
+from konductor_core.explain.causes import Diagnosis
 from konductor_core.explain.graph import WaitGraph
-from konductor_core.flows.scenes import Scene, read_awaited
+from konductor_core.flows.scenes import Scene, read_awaited, read_with_hosts
 from konductor_core.pods.annotations import ACQUIRES, ENABLED_LABEL, WAITS
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.dependencies import RedisCheck
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.observability.faults import Faults
     from konductor_core.controller.observability.stalls import Stalls
     from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.explain.causes import Cause
     from konductor_core.explain.graph import Wait
 
 __all__ = ["LongWaits"]
@@ -99,7 +103,7 @@ class LongWaits:
     async def _report(self, graph: WaitGraph) -> None:
         """Write an Event to each pod that has waited for long, unless it has one for the same hour."""
         told, known = self._told.pop(graph.namespace, set()), self._told[graph.namespace]
-        room = EVENTS_AT_ONCE
+        room, diagnosis = EVENTS_AT_ONCE, None
         for wait in sorted(graph.waits(), key=lambda each: each.since_ms):
             seconds, is_defined = _seconds(graph, wait), wait.ref in graph.statuses
             pod = self._pod_of(wait)
@@ -110,7 +114,8 @@ class LongWaits:
                 continue
             if mark not in told:
                 room -= 1
-                text = sentences.waiting(graph, wait)
+                diagnosis = diagnosis or Diagnosis(WaitGraph(await self._store.run(read_with_hosts(graph.namespace))))
+                text = _with_cause(graph, wait, diagnosis.causes([wait]))
                 text = sentences.elsewhere(graph.namespace, text) if wait.namespace else text
                 await self._notices.tell(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
             known.add(mark)
@@ -129,6 +134,15 @@ class LongWaits:
         for pod in waiting[:EVENTS_AT_ONCE]:
             self._refused.add(pod.uid)
             await self._notices.tell(pod.key, pod.uid, "Refused", f"cannot wait or acquire: {self._redis.refusal}")
+
+
+def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
+    """Describe a wait with its first cause. An Event is too short for the risks of remedies, so it leaves those out."""
+    if not causes:
+        return sentences.waiting(graph, wait)
+    safe = [remedy for remedy in causes[0].remedies if remedy.command and not remedy.risk][:2]
+    commands = [f"{remedy.type.capitalize()}: {remedy.command}" for remedy in safe]
+    return ". ".join([f"Cause: {causes[0].text}", sentences.waiting(graph, wait), *commands])
 
 
 def _seconds(graph: WaitGraph, wait: Wait) -> float:

@@ -211,21 +211,18 @@ class AsyncKonductor:
         `NotFound` for a name under which nothing is held, awaited or has arrived. Also looks in the namespaces that
         are shared with this one.
         """
-        from konductor_core.explain.explanation import ref_of
-        from konductor_core.explain.hosts import explain_with_hosts
+        from konductor_core.explain.explanation import explain
 
-        scene = await self.driver.run(flows.scenes.read_scene(self.namespace, ref_of(what, self.namespace)))
-        return explain_with_hosts(scene, await self.driver.run(flows.scenes.read_hosts(self.namespace, what)), what)
+        return explain(await self.driver.run(flows.scenes.read_with_hosts(self.namespace, what)), what)
 
     async def stuck(self) -> Overview:
         """Return everything in the namespace that waits, the worst first, with deadlocks on top.
 
         The result's `to_dict()` is the JSON of `koncli explain` without an argument. Reads as much as `explain` does.
         """
-        from konductor_core.explain.hosts import overview_with_hosts
+        from konductor_core.explain.overview import overview
 
-        scene = await self.driver.run(flows.scenes.read_scene(self.namespace))
-        return overview_with_hosts(scene, await self.driver.run(flows.scenes.read_hosts(self.namespace)))
+        return overview(await self.driver.run(flows.scenes.read_with_hosts(self.namespace)))
 
     async def close(self) -> None:
         """Close all connections. Leases are not renewed any more."""

@@ -98,7 +98,7 @@ def test_commands_within_two_execs_that_wait_for_each_others_lock_are_a_deadlock
     until(lambda: cli.k.mutex("a").status().waiting and cli.k.mutex("b").status().waiting, "both wait", timeout=30)
     found = cli("explain", "-o", "json").json
     assert [(each["deadlock"], each["certain"]) for each in found["stuck"]] == [(True, True)]
-    assert cli("explain").out.startswith("deadlock: ")
+    assert cli("explain").out.startswith("Cause    deadlock: ")
     assert cli.k.explain("mine-a").deadlock is not None
     for each in (first, second):
         each.end(signal.SIGTERM)
@@ -157,6 +157,7 @@ def test_json_yaml_names_and_text_say_the_same(cli: Cli) -> None:
         "waiting",
         "deadlock",
         "summary",
+        "causes",
         "chain",
         "cycle",
         "remedies",

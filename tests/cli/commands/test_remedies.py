@@ -47,14 +47,6 @@ def test_an_offered_command_opens_the_key_of_a_gate(cli: Cli) -> None:
     assert waiting.end().code == 0
 
 
-def test_an_offered_command_names_the_member_that_is_not_done(cli: Cli) -> None:
-    cli.ok("waitgroup", "create", "shards", "--keyed")
-    cli.ok("waitgroup", "add", f"shards/{WRITTEN}", "shard 7")
-    waiting = waiter(cli, "waitgroup", "wait", f"shards/{WRITTEN}")
-    remedy(cli, "done")
-    assert waiting.end().code == 0
-
-
 def test_a_missing_object_is_created_with_keys_if_a_key_is_waited_for(cli: Cli) -> None:
     waiting = waiter(cli, "semaphore", "acquire", f"api/{WRITTEN}", "--wait")
     remedy(cli, "create")
@@ -79,18 +71,17 @@ def test_offered_permits_change_nothing_else_of_a_semaphore(cli: Cli, options: s
     assert waiting.end().code == 0
 
 
-def test_a_pod_that_was_arrived_for_in_a_deadlock_does_not_count_again_at_its_end(cli: Cli) -> None:
+def test_a_deadlock_at_a_barrier_ends_without_an_arrival(cli: Cli) -> None:
     cli.k.barrier("extracted").define(2, keyed=True)
     cli.k.mutex("table").define()
     cli.k.mutex("table").lock(holder="loader")
     waiter(cli, "barrier", "wait", f"extracted/{WRITTEN}")
-    waiter(cli, "mutex", "lock", "table", name="extract-x7k2p")
+    extract = waiter(cli, "mutex", "lock", "table", name="extract-x7k2p")
     cli.k.driver.run(upkeep.expect(ObjectKeys("etl", Kind.BARRIER, "extracted", KEY), {"uid": "extract"}))
     assert cli.k.explain("loader").deadlock
-    remedy(cli, "arrive")
-    night = cli.k.barrier("extracted", key=KEY)
-    night.arrive("uid")
-    assert night.status().arrived == 1
+    remedy(cli, "force-release")
+    assert extract.end().code == 0
+    assert cli.k.barrier("extracted", key=KEY).status().arrived == 0
 
 
 def test_the_hint_of_a_failed_run_reopens_that_run_only(cli, valkey_server):

@@ -39,7 +39,7 @@ def test_the_reason_is_printed_once_until_something_changes(
 
     asyncio.run(stand())
     assert said[0] == said[2] == "the run stands still:"
-    assert said[1].startswith("  barrier/absent: 1 request waits for ")
+    assert said[1].startswith("  barrier/absent: 1 waiting for ")
 
 
 @pytest.mark.extended
@@ -50,5 +50,5 @@ def test_a_run_that_is_out_of_time_says_what_it_waits_for(local: Local) -> None:
     result = running.finish()
     assert result.code == 3
     at = result.lines.index("-- when the time was over:")
-    assert result.lines[at + 1].startswith("--   barrier/extracted: 1 request waits for ")
+    assert result.lines[at + 1].startswith("--   barrier/extracted: 1 waiting for ")
     assert "never: barrier/extracted expects 1 arrival" in result.err

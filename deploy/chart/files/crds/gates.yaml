@@ -152,8 +152,8 @@ spec:
                 type: boolean
                 default: false
               keyTTL:
-                description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
-                  and 168h for kinds that open.
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -177,7 +177,7 @@ spec:
             description: The state that the controller observed last.
             properties:
               key: &id001
-                description: The key of a keyed object that this is the state of.
+                description: For a keyed object, the key that this status describes.
                 type: string
               epoch: &id002
                 description: The epoch of the object. A new epoch starts with nothing held and nothing arrived.
@@ -218,7 +218,7 @@ spec:
                   properties:
                     type:
                       type: string
-                      description: Which condition.
+                      description: The type of the condition.
                     status:
                       type: string
                       enum:
@@ -228,18 +228,18 @@ spec:
                       description: True if the condition holds.
                     reason:
                       type: string
-                      description: Why, in one word.
+                      description: The reason, in one CamelCase word.
                     message:
                       type: string
-                      description: Why, in a sentence.
+                      description: The reason, for people.
                     lastTransitionTime:
                       type: string
                       format: date-time
-                      description: Since when.
+                      description: The last change of its status.
                     observedGeneration:
                       type: integer
                       format: int64
-                      description: Of which generation.
+                      description: The generation that it is based on.
               timeout: &id007
                 description: The gate fails if it is not open this long after it was created or reset.
                 type: string
@@ -247,8 +247,8 @@ spec:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
               keyTTL: &id009
-                description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
-                  and 168h for kinds that open.
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
                 type: string
               verdict: &id010
                 description: The result of the conditions, regardless of a manual override.
@@ -326,7 +326,7 @@ spec:
                       description: The pod of the waiter.
                       type: string
                     within:
-                      description: The holder of the koncli exec around it, outside pods.
+                      description: Outside pods, the holder of the enclosing koncli exec.
                       type: string
                     since:
                       description: The start time.

@@ -93,8 +93,8 @@ spec:
                 maxLength: 32
                 default: 1m
               window:
-                description: Grant at most `permits` in any time of this length, however long they are used. Nothing is renewed
-                  or released, and ttl has no effect.
+                description: 'Rate limit: at most `permits` grants per sliding window of this length. Nothing is renewed or
+                  released, and ttl has no effect.'
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -110,8 +110,8 @@ spec:
                 type: boolean
                 default: false
               keyTTL:
-                description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
-                  and 168h for kinds that open.
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -150,7 +150,7 @@ spec:
             description: The state that the controller observed last.
             properties:
               key: &id001
-                description: The key of a keyed object that this is the state of.
+                description: For a keyed object, the key that this status describes.
                 type: string
               epoch: &id002
                 description: The epoch of the object. A new epoch starts with nothing held and nothing arrived.
@@ -178,8 +178,8 @@ spec:
                   forever is no limit.
                 type: string
               window: &id008
-                description: Grant at most `permits` in any time of this length, however long they are used. Nothing is renewed
-                  or released, and ttl has no effect.
+                description: 'Rate limit: at most `permits` grants per sliding window of this length. Nothing is renewed or
+                  released, and ttl has no effect.'
                 type: string
               maxPerNamespace: &id009
                 description: The most permits that one namespace uses. Its further requests wait, and those of others pass
@@ -190,8 +190,8 @@ spec:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
               keyTTL: &id011
-                description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
-                  and 168h for kinds that open.
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
                 type: string
               waiting: &id012
                 description: The number of queued requests.
@@ -245,16 +245,16 @@ spec:
                       description: The node of the pod.
                       type: string
                     within:
-                      description: The holder of the koncli exec around it, outside pods.
+                      description: Outside pods, the holder of the enclosing koncli exec.
                       type: string
                     pending:
                       description: Granted to a waiter that has not confirmed it yet.
                       type: boolean
                     client:
-                      description: The ID of the client that has named this holder.
+                      description: The ID of the client that holds the lease.
                       type: string
                     members:
-                      description: Those that share the lease, in place of its pod.
+                      description: The pods and clients that share the lease.
                       type: array
                       items:
                         type: object
@@ -272,7 +272,7 @@ spec:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
                     hold:
-                      description: It outlasts its members, as konductor.io/hold-until asks.
+                      description: True if konductor.io/hold-until keeps it between pods.
                       type: boolean
                     supersededBy:
                       description: The newer holder that has asked it to stop.
@@ -315,7 +315,7 @@ spec:
                       description: The namespace of the pod, if it is another.
                       type: string
                     within:
-                      description: The holder of the koncli exec around it, outside pods.
+                      description: Outside pods, the holder of the enclosing koncli exec.
                       type: string
                     followers:
                       description: The other members of the holder that wait with it.
@@ -433,7 +433,7 @@ spec:
                   properties:
                     type:
                       type: string
-                      description: Which condition.
+                      description: The type of the condition.
                     status:
                       type: string
                       enum:
@@ -443,18 +443,18 @@ spec:
                       description: True if the condition holds.
                     reason:
                       type: string
-                      description: Why, in one word.
+                      description: The reason, in one CamelCase word.
                     message:
                       type: string
-                      description: Why, in a sentence.
+                      description: The reason, for people.
                     lastTransitionTime:
                       type: string
                       format: date-time
-                      description: Since when.
+                      description: The last change of its status.
                     observedGeneration:
                       type: integer
                       format: int64
-                      description: Of which generation.
+                      description: The generation that it is based on.
             default:
               conditions:
               - type: Ready

@@ -42,6 +42,9 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
+    - name: Blocked by
+      type: string
+      jsonPath: .status.blockedBy
     schema:
       openAPIV3Schema:
         type: object
@@ -62,13 +65,13 @@ spec:
                 type: boolean
                 default: false
               keyTTL:
-                description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
-                  and 168h for kinds that open.
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
               onFailure:
-                description: Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits.
+                description: 'If failed Jobs keep it from opening: Wait for a rerun (the default), or Fail and end all waits.'
                 type: string
                 enum:
                 - Wait
@@ -92,7 +95,7 @@ spec:
             description: The state that the controller observed last.
             properties:
               key: &id001
-                description: The key of a keyed object that this is the state of.
+                description: For a keyed object, the key that this status describes.
                 type: string
               epoch: &id002
                 description: The epoch of the object. A new epoch starts with nothing held and nothing arrived.
@@ -117,11 +120,11 @@ spec:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
               keyTTL: &id007
-                description: A key is forgotten this long after its last use. The default is 1h for kinds that grant permits,
-                  and 168h for kinds that open.
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
                 type: string
               onFailure: &id008
-                description: Wait (the default) for a repair when failed Jobs keep it from opening, or Fail and end all waits.
+                description: 'If failed Jobs keep it from opening: Wait for a rerun (the default), or Fail and end all waits.'
                 type: string
                 enum:
                 - Wait
@@ -198,7 +201,7 @@ spec:
                       description: The name of its Job, with the index, or of its pod.
                       type: string
               missing: &id021
-                description: Pods that are known to be done at their end, by their annotations, and are not.
+                description: The Jobs and pods that are expected to finish, and have not yet.
                 type: array
                 items:
                   type: object
@@ -229,7 +232,7 @@ spec:
                       type: string
                       format: date-time
                     lost:
-                      description: The arrivals that its Job owes; 0 for a pod without a Job.
+                      description: The arrivals missing because of it; 0 for a pod without a Job.
                       type: integer
                       format: int64
                     job:
@@ -247,6 +250,9 @@ spec:
                     scheduled:
                       description: The time for which its Job was scheduled.
                       type: string
+                    waitedFor:
+                      description: The objects that it waited for when it failed, separated by spaces.
+                      type: string
               waiters: &id023
                 description: The waiters.
                 type: array
@@ -260,7 +266,7 @@ spec:
                       description: The pod of the waiter.
                       type: string
                     within:
-                      description: The holder of the koncli exec around it, outside pods.
+                      description: Outside pods, the holder of the enclosing koncli exec.
                       type: string
                     since:
                       description: The start time.
@@ -275,6 +281,9 @@ spec:
                 additionalProperties:
                   type: integer
                   format: int64
+              blockedBy: &id025
+                type: string
+                description: The failed Job or pod without which it, or a key, cannot open.
               keys:
                 type: array
                 description: 'Keys of a keyed object, the newest first: the busiest and those used last.'
@@ -305,6 +314,7 @@ spec:
                     failures: *id022
                     waiters: *id023
                     counters: *id024
+                    blockedBy: *id025
               keysTotal:
                 type: integer
                 format: int64
@@ -339,7 +349,7 @@ spec:
                   properties:
                     type:
                       type: string
-                      description: Which condition.
+                      description: The type of the condition.
                     status:
                       type: string
                       enum:
@@ -349,18 +359,18 @@ spec:
                       description: True if the condition holds.
                     reason:
                       type: string
-                      description: Why, in one word.
+                      description: The reason, in one CamelCase word.
                     message:
                       type: string
-                      description: Why, in a sentence.
+                      description: The reason, for people.
                     lastTransitionTime:
                       type: string
                       format: date-time
-                      description: Since when.
+                      description: The last change of its status.
                     observedGeneration:
                       type: integer
                       format: int64
-                      description: Of which generation.
+                      description: The generation that it is based on.
             default:
               conditions:
               - type: Ready

@@ -1,0 +1,280 @@
+"""Follows waits to their ends: through holders, missing arrivals, failed waits and shared namespaces.
+
+Each node depends on other nodes, and those that depend on nothing are `Root`s. `causes` describes them.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from contextlib import suppress
+from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
+
+from konductor_core.errors import InvalidInput
+from konductor_core.explain.deadlock import Deadlock, Step, find_deadlocks
+from konductor_core.explain.graph import Held, Wait, aliases, failures, outstanding, terms, unmet
+from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
+from konductor_core.values.guests import split_guest
+from konductor_core.values.identity import Kind, ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.flows.obstacles import Obstacle
+    from konductor_core.models import Failure, Status
+
+__all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]
+
+RootType = Literal[
+    "deadlock", "failed", "node", "quota", "start", "absent", "paused", "stopped", "unknown", "held", "rate", "running"
+]
+"""The types of causes, the worst first. Those after `stopped` may end by themselves."""
+
+
+class Closed(NamedTuple):
+    """An object that is waited for. `at_cap` is the guest whose own cap blocks it; empty for the host."""
+
+    ref: ObjectRef
+    at_cap: str | None = None
+
+
+class FailedWork(NamedTuple):
+    """A pod or Job that has failed, perhaps in a wait. A `failure` is known of those that arrive at `ref`."""
+
+    ref: ObjectRef
+    name: str
+    failure: Failure | None = None
+
+
+class Root(NamedTuple):
+    """The end of a wait. `name` tells roots of one type apart: a Job, a pod, or an object."""
+
+    type: RootType
+    namespace: str
+    name: str
+
+
+Node: TypeAlias = "Wait | Closed | FailedWork | Root"
+Evidence: TypeAlias = "Deadlock | FailedWork | Obstacle | Held | Closed | str"
+
+
+class Blockers:
+    """The dependencies of all waits and failures in a namespace. `evidence` has what was found of each root."""
+
+    def __init__(self, home: WaitGraph) -> None:
+        self.graphs = {graph.namespace: graph for graph in (home, *home.hosts)}
+        self.needs: dict[Node, list[Node]] = {}
+        self.blocks: defaultdict[Node, list[Node]] = defaultdict(list)
+        self.evidence: defaultdict[Root, list[Evidence]] = defaultdict(list)
+        self._named: defaultdict[tuple[str, str], list[Wait]] = defaultdict(list)
+        self._aliased: defaultdict[tuple[str, str], list[Wait]] = defaultdict(list)
+        self._obstacles: defaultdict[tuple[str, str], list[tuple[str, Obstacle]]] = defaultdict(list)
+        self._deadlocked: dict[Wait, Root] = {}
+        for graph in self.graphs.values():
+            self._index(graph)
+        waits = [wait for graph in home.hosts for wait in graph.waits() if wait.namespace == home.namespace]
+        failed = [FailedWork(ref, pod) for pod, ref in home.failed_waits.items()]
+        self.add([*home.waits(), *waits, *failed, *map(Closed, home.failed)])
+
+    def _index(self, graph: WaitGraph) -> None:
+        for wait in graph.waits():
+            for name in {wait.holder, wait.root, wait.actor}:
+                self._named[_located(graph.namespace, name)].append(wait)
+            for name in aliases(wait.holder, wait.actor):
+                self._aliased[_located(graph.namespace, name)].append(wait)
+        for obstacle in graph.obstacles.values():
+            for name in {obstacle.who[4:]} if obstacle.is_quota else aliases(obstacle.who):
+                self._obstacles[_located(graph.namespace, name)].append((graph.namespace, obstacle))
+        for deadlock in find_deadlocks(graph):
+            self._deadlocked |= dict.fromkeys((step.wait for step in deadlock.steps), self._deadlock(deadlock))
+
+    def status(self, ref: ObjectRef) -> Status | None:
+        """Return the snapshot of an object of any of the namespaces."""
+        return self.graphs[ref.namespace].statuses.get(ref)
+
+    def add(self, nodes: Iterable[Node]) -> None:
+        """Add nodes and all that they need. Those that reach no root are in a cycle, which becomes one."""
+        todo, added = list(nodes), []
+        for node in todo:
+            if node not in self.needs:
+                added.append(node)
+                self._link(node, dict.fromkeys(self._needed(node)))
+                todo += self.needs[node]
+        rooted = set(distances([node for node in self.needs if not self.needs[node]], self.blocks))
+        for start in added:
+            node, path = start, dict[Node, None]()
+            while node not in rooted and node not in path:
+                path[node] = None
+                node = self.needs[node][0]
+            if node in path:
+                root = self._cycle([*path][[*path].index(node) :])
+                self._link(root, ())
+                self._link(node, [root])
+                rooted |= distances([root], self.blocks).keys()
+
+    def _link(self, node: Node, needed: Iterable[Node]) -> None:
+        self.needs.setdefault(node, []).extend(needed)
+        for other in needed:
+            self.blocks[other].append(node)
+
+    def _root(self, kind: RootType, namespace: str, name: str, evidence: Evidence) -> Root:
+        root = Root(kind, namespace, name)
+        self.evidence[root].append(evidence)
+        return root
+
+    def _at(self, kind: RootType, closed: Closed, *evidence: Evidence) -> Root:
+        root = self._root(kind, closed.ref.namespace, f"{closed.ref.id} {closed.at_cap}", closed)
+        self.evidence[root] += evidence
+        return root
+
+    def _deadlock(self, deadlock: Deadlock) -> Root:
+        wait = deadlock.steps[0].wait
+        return self._root("deadlock", wait.ref.namespace, f"{wait.request} {deadlock.steps[0].blocker}", deadlock)
+
+    def _cycle(self, nodes: list[Node]) -> Root:
+        """Return the root of a cycle that graph reduction does not see: of barriers, or across namespaces."""
+        waits = [node for node in nodes if isinstance(node, Wait)]
+        objects = [node for node in nodes if isinstance(node, Closed)]
+        is_local = len({node.ref.namespace for node in objects}) == 1
+        leases = [self.graphs[node.ref.namespace].held.get(node.ref) for node in objects]
+        if leases[0] and (not waits or (is_local and all(leases))):  # the reduction has found that one can proceed
+            return self._at("held", objects[0], *leases[0])
+        if not waits:
+            return self._at("stopped", objects[0])
+        steps = []
+        for wait, blocker in zip(waits, [*waits[1:], waits[0]], strict=True):
+            held = self.graphs[wait.ref.namespace].held.get(wait.ref)
+            steps.append(Step(wait, blocker.root, "holds" if held else "missing", wait.ref, held[0] if held else None))
+        return self._deadlock(Deadlock(tuple(steps), certain=False, inside=True))
+
+    # --------------------------------------------------------------- what a node needs
+
+    def _needed(self, node: Node) -> Iterable[Node]:
+        match node:
+            case Wait() if node in self._deadlocked:
+                return [self._deadlocked[node]]
+            case Wait():
+                graph = self.graphs[node.ref.namespace]
+                parts = [part for part in graph.together(node) if _lacks(graph, part)] or [node]
+                return [Closed(part.ref, part.namespace if graph.is_passed(part) else None) for part in parts]
+            case FailedWork(ref, name, failure):
+                if awaited := [Closed(ref) for ref in self._awaited_by(node) if self._is_closed(ref)]:
+                    return awaited
+                return [self._root("failed", ref.namespace, failure.job or name, node)] if failure else []
+            case Closed():
+                return [*self._of_object(node)]
+        return ()
+
+    def _awaited_by(self, work: FailedWork) -> Iterator[ObjectRef]:
+        """Yield the objects in whose wait a pod or Job may have failed."""
+        namespace, failure = work.ref.namespace, work.failure
+        if ref := self.graphs[namespace].failed_waits.get(failure.pod if failure else work.name):
+            yield ref
+        for text in failure.waited_for.split() if failure else ():
+            with suppress(InvalidInput):
+                refs = [ObjectRef.parse(text, place) for place in self.graphs]
+                found = (each for ref in refs if ref.namespace in self.graphs for each in (ref, ref.parent))
+                ref = next((ref for ref in found if self.status(ref)), refs[0].parent)
+                if ref.namespace in self.graphs:
+                    yield ref
+
+    def _is_closed(self, ref: ObjectRef) -> bool:
+        """Tell if a wait for an object would not end now."""
+        status = self.status(ref)
+        if status is None or (status.spec.keyed and not ref.key):
+            return status is None
+        if isinstance(status, PermitStatus) and ref.kind != Kind.ONCE:
+            return sum(lease.permits for lease in status.holders) >= terms(status).permits
+        return getattr(status, "phase", "") not in {"Open", "Done"}
+
+    def _of_object(self, closed: Closed) -> Iterator[Node]:
+        graph, status = self.graphs[closed.ref.namespace], self.status(closed.ref)
+        for obstacle in graph.refused_for(closed.ref):
+            yield self._hindered(graph.namespace, obstacle)
+        match status:
+            case None:
+                yield self._at("absent", closed)
+            case SemaphoreStatus() if not status.spec.permits or status.spec.window_ms is not None:
+                yield self._at("rate" if status.spec.permits else "paused", closed)
+            case PermitStatus():
+                leases = graph.held[closed.ref] if closed.at_cap is None else graph.held_in(closed.ref, closed.at_cap)
+                for held in leases:
+                    yield from self._of_holder(graph, held) or [self._at("held", closed, held)]
+                if not leases:
+                    yield self._at("unknown", closed)
+            case BarrierStatus() | WaitGroupStatus():
+                yield from [*self._of_participants(closed, status)] or [self._at(_idle(status), closed)]
+            case GateStatus():
+                yield from self._of_conditions(closed, status)
+
+    def _of_holder(self, graph: WaitGraph, held: Held) -> list[Node]:
+        """Return what keeps a holder from its work; nothing if it works."""
+        pods = [pod for pod, holder in graph.member_of.items() if holder == held.holder] if held.lease.hold else []
+        names = [_located(graph.namespace, name) for name in {held.holder, held.root, held.actor, *held.pods, *pods}]
+        obstacles = [self._hindered(*found) for name in names for found in self._obstacles.get(name, ())]
+        waits = [wait for name in sorted(names) for wait in self._named.get(name, ()) if wait.ref != held.ref]
+        barrier = graph.barrier_of(held)
+        return [*obstacles] or [*waits, *([Closed(barrier.ref)] if barrier else ())]
+
+    def _of_work(self, namespace: str, *names: str) -> list[Node]:
+        """Return what keeps a Job, an index or a pod from its work; nothing if it works."""
+        found = [self._hindered(*found) for name in names for found in self._obstacles.get((namespace, name), ())]
+        return [*found] or [wait for name in names for wait in self._aliased.get((namespace, name), ())]
+
+    def _hindered(self, namespace: str, obstacle: Obstacle) -> Root:
+        kind: RootType = "node" if obstacle.node else "quota" if obstacle.is_quota else "start"
+        return self._root(kind, *_located(namespace, obstacle.who), obstacle)
+
+    def _of_participants(self, closed: Closed, status: BarrierStatus | WaitGroupStatus) -> Iterator[Node]:
+        failed = {failure.id for failure in failures(status)}
+        at_work = [participant for participant in outstanding(status) if participant.id not in failed]
+        if not isinstance(status, BarrierStatus) or status.remaining > len(at_work):  # else a quorum does without them
+            yield from (FailedWork(closed.ref, failure.shown, failure) for failure in failures(status))
+        for participant in at_work:
+            blockers = self._of_work(status.namespace, participant.id, participant.name)
+            yield from blockers or [self._at("running", closed, participant.shown)]
+
+    def _of_conditions(self, closed: Closed, gate: GateStatus) -> Iterator[Node]:
+        is_evaluated = gate.phase == "Waiting" and gate.override != "Closed" and not gate.unattended
+        conditions = unmet(gate) if is_evaluated else []
+        for condition in conditions:
+            target = condition.object
+            failed = self.graphs[gate.namespace].failures_of(target.name) if condition.is_here else []
+            if condition.ref and self._is_closed(condition.ref):
+                yield Closed(condition.ref)
+            elif target.kind == "Job" and failed:
+                yield from (FailedWork(ref, failure.shown, failure) for ref, failure in failed)
+            else:
+                yield from self._of_work(target.namespace, target.name) or [self._at("unknown", closed)]
+        if not conditions:
+            yield self._at("stopped", closed)
+
+
+def distances(starts: Iterable[Node], edges: Mapping[Node, list[Node]]) -> dict[Node, int]:
+    """Return the nodes that are reached from some, nearest first, with the number of steps."""
+    found = dict.fromkeys(starts, 0)
+    todo = [*found]
+    for node in todo:
+        for other in edges.get(node, ()):
+            if other not in found:
+                found[other] = found[node] + 1
+                todo.append(other)
+    return found
+
+
+def _located(namespace: str, name: str) -> tuple[str, str]:
+    """Return the namespace and the own name of a pod or holder that is called so in `namespace`."""
+    guest, own = split_guest(name)
+    return guest or namespace, own
+
+
+def _idle(status: BarrierStatus | WaitGroupStatus) -> RootType:
+    return "stopped" if status.phase == "Failed" else "unknown"
+
+
+def _lacks(graph: WaitGraph, wait: Wait) -> bool:
+    """Tell if an object blocks a request. One request may name several, of which some are free."""
+    status = graph.statuses.get(wait.ref)
+    if wait.place is None or not isinstance(status, PermitStatus) or graph.is_passed(wait):
+        return True
+    return wait.place.permits + sum(lease.permits for lease in status.holders) > terms(status).permits

@@ -1,0 +1,180 @@
+"""The diagnosis as data: each root cause, the Jobs that it blocks, and its remedies in order.
+
+`koncli explain`, `koncli top`, the page and the Events of long waits all show these.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Final, get_args
+
+from konductor_core.explain import sentences
+from konductor_core.explain.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
+from konductor_core.explain.deadlock import Deadlock
+from konductor_core.explain.graph import Held, Wait
+from konductor_core.explain.remedies import Remedy, recovery, remedies_of
+from konductor_core.flows.obstacles import Obstacle
+from konductor_core.models.base import Model, count, flag, internal, items, moment
+from konductor_core.models.base import text as text_shape
+from konductor_core.values.durations import about
+from konductor_core.values.guests import holder_in, split_guest
+from konductor_core.values.pod_names import workload_of, workloads_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from konductor_core.explain.blockers import Node
+    from konductor_core.explain.graph import WaitGraph
+
+__all__ = ["Cause", "Diagnosis", "Victim"]
+
+CAUSES_MOST: Final = 50
+COMMANDS_SHOWN: Final = 2
+_TYPES: Final = get_args(RootType)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Victim(Model):
+    """A Job, or a holder without one, that waits because of a cause, or has failed in that wait."""
+
+    name: str = field(metadata=text_shape("The Job or holder, without an index and a scheduled time."))
+    pod: str = field(metadata=text_shape("One of its pods or holders."))
+    pods: int = field(metadata=count("The number of its pods or holders."))
+    stage: int = field(metadata=count("1 if it waits for the cause itself, 2 if for stage 1, and so on."))
+    failed: bool = field(metadata=flag("True if it has failed in its wait."))
+
+    def __str__(self) -> str:
+        notes = [f"{self.pods} pods"] * (self.pods > 1) + ["failed"] * self.failed
+        return self.name + (f" ({', '.join(notes)})" if notes else "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cause(Model):
+    """The end of some waits. Remedies that only look come first, and those that override a guarantee last."""
+
+    type: RootType = field(metadata=text_shape("The type of the cause."))
+    text: str = field(metadata=text_shape("The cause in a sentence."))
+    object: str = field(
+        metadata=text_shape("The nearest object that it blocks; behind its namespace, if that is a host.")
+    )
+    needs_action: bool = field(metadata=flag("False for work that is in progress."))
+    blocks: tuple[Victim, ...] = field(metadata=items("What it blocks, in order.", Victim))
+    since_ms: int | None = field(metadata=moment("The start of the longest wait."))
+    deadline_ms: int | None = field(metadata=moment("The time at which the first of the blocked objects times out."))
+    remedies: tuple[Remedy, ...] = field(metadata=items("The remedies, in order.", Remedy))
+    deadlock: Deadlock | None = field(default=None, metadata=internal())
+
+    @property
+    def stages(self) -> str:
+        """What it blocks: `transform → load (3 pods) → report`."""
+        stages = [[*map(str, victims)] for _, victims in groupby(self.blocks, attrgetter("stage"))]
+        return " → ".join([*map(sentences.named, stages[:6]), *["…"] * (len(stages) > 6)]) or self.object
+
+    def blocked(self, now_ms: int) -> str:
+        """Return the `stages` with their times: `report, for 2m40s; times out in 5h57m`."""
+        line = self.stages
+        line += "" if self.since_ms is None else f", for {about(max(0, now_ms - self.since_ms))}"
+        return line + ("" if self.deadline_ms is None else f"; times out in {about(max(0, self.deadline_ms - now_ms))}")
+
+    def rows(self, now_ms: int, *, is_whole: bool = False) -> Iterator[tuple[str, str]]:
+        """Yield labels and texts: the cause, what it blocks, and two remedies unless it `is_whole`."""
+        yield from (("Cause", self.text), ("Blocks", self.blocked(now_ms)))
+        for remedy in self.remedies if is_whole else self.remedies[:COMMANDS_SHOWN]:
+            yield remedy.type.capitalize(), remedy.command or remedy.text
+            if remedy.risk or (is_whole and remedy.command):
+                yield "", remedy.description
+
+
+class Diagnosis:
+    """The causes of the waits and failures of a namespace, also those in its shared namespaces."""
+
+    def __init__(self, graph: WaitGraph) -> None:
+        self._graph = graph
+        self._blockers = Blockers(graph)
+
+    def causes(self, nodes: Iterable[Node] | None = None) -> tuple[Cause, ...]:
+        """Return the causes of some nodes, by default of all: the worst first, then the longest wait."""
+        blockers = self._blockers
+        starts = [*blockers.needs] if nodes is None else [*nodes]
+        if any(node not in blockers.needs for node in starts):
+            blockers.add(starts)
+        roots = [node for node in distances(starts, blockers.needs) if isinstance(node, Root)]
+        found = map(self._cause, sorted(roots, key=lambda root: _TYPES.index(root.type))[:CAUSES_MOST])
+        now_ms = self._graph.now_ms
+        return tuple(sorted(found, key=lambda c: (not c.needs_action, _TYPES.index(c.type), c.since_ms or now_ms)))
+
+    def _cause(self, root: Root) -> Cause:
+        blockers, home = self._blockers, self._graph.namespace
+        graph = blockers.graphs.get(root.namespace, self._graph)
+        evidence: list[Any] = [*dict.fromkeys(blockers.evidence[root])]
+        behind = distances([root], blockers.blocks)
+        refs = [node.ref for node in behind if not isinstance(node, Root)]
+        statuses = [*filter(None, (blockers.status(node.ref) for node in behind if isinstance(node, Closed)))]
+        failed = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
+        blocks = self._victims({node: steps for node, steps in behind.items() if node not in evidence})
+        remedies = [*remedies_of(graph, root, evidence, behind)]
+        remedies += () if root.type == "failed" else recovery(failed, statuses)
+        line = _described(graph, root, evidence)
+        return Cause(
+            type=root.type,
+            text=line if root.namespace == home else sentences.elsewhere(root.namespace, line),
+            object=refs[0].relative_to(home),
+            needs_action=_TYPES.index(root.type) <= _TYPES.index("stopped") or bool(failed),
+            blocks=blocks,
+            since_ms=min((node.since_ms for node in behind if isinstance(node, Wait)), default=None),
+            deadline_ms=min(
+                (at for s in statuses if getattr(s, "phase", "") == "Waiting" and (at := getattr(s, "deadline_ms", 0))),
+                default=None,
+            ),
+            remedies=tuple(sorted(dict.fromkeys(remedies), key=attrgetter("rank"))),
+            deadlock=evidence[0] if root.type == "deadlock" else None,
+        )
+
+    def _victims(self, behind: dict[Node, int]) -> tuple[Victim, ...]:
+        """Count by Job. A pod that has failed in its wait may be known twice: by the wait, and as a participant."""
+        pods: defaultdict[str, dict[str, bool]] = defaultdict(dict)
+        steps: dict[str, int] = {}
+        reported = {workloads_of(node.name)[-1] for node in behind if isinstance(node, FailedWork) and node.failure}
+        for node, distance in behind.items():
+            if isinstance(node, Wait):
+                guest, pod = split_guest(node.actor)
+                pod, is_job = holder_in(self._graph.namespace, guest or node.ref.namespace, pod), False
+            elif isinstance(node, FailedWork) and (node.failure or workloads_of(node.name)[-1] not in reported):
+                pod, is_job = node.name, bool(node.failure and node.failure.job)
+            else:
+                continue
+            name = workloads_of(pod)[-1] if is_job or workload_of(pod) != pod else pod
+            pods[name][pod] = isinstance(node, FailedWork)
+            steps.setdefault(name, distance)
+        stages = sorted(set(steps.values()))
+        found = [
+            Victim(name=name, pod=min(own), pods=len(own), stage=steps[name], failed=all(own.values()))
+            for name, own in pods.items()
+        ]
+        return tuple(replace(victim, stage=stages.index(victim.stage) + 1) for victim in found)
+
+
+def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
+    first, *others = evidence
+    match first:
+        case Deadlock():
+            return sentences.deadlocked(first)
+        case Obstacle():
+            return ("" if first.is_quota else "Pod ") + sentences.hindered(first._replace(who=root.name))
+        case FailedWork():
+            return sentences.failed([work.failure for work in evidence])
+    ref, state = first.ref, sentences.standing(graph, first.ref)
+    if root.type == "running":
+        return f"{sentences.named(others)} {'have' if others[1:] else 'has'} not finished, so {ref.id} is not open yet"
+    if root.type == "held":
+        names = [held.holder for held in others if isinstance(held, Held)]
+        age = about(max(0, graph.now_ms - min(held.lease.since_ms for held in others)))
+        cap = "" if first.at_cap is None else f", so namespace {first.at_cap or ref.namespace} is at its cap"
+        held = f"have held {ref.id} for up to" if names[1:] else f"has held {ref.id} for"
+        return f"{sentences.named(names)} {held} {age}{cap}"
+    if root.type == "unknown":  # the deadline has a line of its own
+        state = state.partition("; it fails in ")[0] + sentences.lacking(graph.statuses[ref])
+    return f"{ref.id}{state.removeprefix('it')}" if state.startswith("it ") else f"{ref.id}: {state}"
