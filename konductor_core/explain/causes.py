@@ -102,9 +102,14 @@ class Diagnosis:
         if any(node not in blockers.needs for node in starts):
             blockers.add(starts)
         roots = [node for node in distances(starts, blockers.needs) if isinstance(node, Root)]
-        found = map(self._cause, sorted(roots, key=lambda root: _TYPES.index(root.type))[:CAUSES_MOST])
+        found = map(self._cause, sorted(roots, key=self._urgency)[:CAUSES_MOST])
         now_ms = self._graph.now_ms
         return tuple(sorted(found, key=lambda c: (not c.needs_action, _TYPES.index(c.type), c.since_ms or now_ms)))
+
+    def _urgency(self, root: Root) -> tuple[int, int]:
+        blocks = self._blockers.blocks
+        waits = (wait for node in blocks[root] for wait in blocks[node] if isinstance(wait, Wait))
+        return _TYPES.index(root.type), min((wait.since_ms for wait in waits), default=0)
 
     def _cause(self, root: Root) -> Cause:
         blockers, home = self._blockers, self._graph.namespace
@@ -170,7 +175,7 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
     if root.type == "running":
         return f"{sentences.named(others)} {'have' if others[1:] else 'has'} not finished, so {ref.id} is not open yet"
     if root.type == "held":
-        names = [held.holder for held in others if isinstance(held, Held)]
+        names = sorted(held.holder for held in others if isinstance(held, Held))
         age = about(max(0, graph.now_ms - min(held.lease.since_ms for held in others)))
         cap = "" if first.at_cap is None else f", so namespace {first.at_cap or ref.namespace} is at its cap"
         held = f"have held {ref.id} for up to" if names[1:] else f"has held {ref.id} for"

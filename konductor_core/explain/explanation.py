@@ -148,8 +148,8 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
     ref, found = None if is_holder else ref_of(what, graph.namespace), []
     for host in () if ref in graph.refs() else graph.hosts:
         name = holder_in(host.namespace, graph.namespace, what)
-        if ref and ref._replace(namespace=host.namespace) in host.refs():
-            found.append(_Subject(host, what, ref._replace(namespace=host.namespace)))
+        if not is_holder and (shared := ref_of(what, host.namespace)) in host.refs():
+            found.append(_Subject(host, what, shared))
         elif name in host.names():
             found.append(_Subject(host, name, None))
     is_shared = bool(found)

@@ -37,14 +37,10 @@ def test_two_that_wait_for_each_others_lock_are_a_deadlock_from_either_side() ->
 
 def test_the_ways_out_of_a_deadlock_break_one_of_its_links() -> None:
     found = told("p", *A_AND_B)
-    assert commands(found) == [
-        "koncli mutex force-release b q",
-        "koncli mutex force-release a p",
-        "koncli acquire mutex/a mutex/b",
-    ]
-    assert [each.text for each in found.remedies if not each.command] == [
-        "stop one of p, q, or delete its pod: that frees its permits and ends its wait",
-        "wait: q's lease of mutex/b ends in 4m, unless it is renewed",
+    assert [(each.type, each.command or each.text) for each in found.remedies] == [
+        ("repair", "stop p, which releases mutex/a"),
+        ("override", "koncli mutex force-release a p -n etl"),
+        ("override", "koncli mutex force-release b q -n etl"),
     ]
 
 

@@ -52,8 +52,10 @@ def test_a_waiter_behind_another_learns_its_name_and_its_request() -> None:
     found = told("small", permits(Kind.SEMAPHORE, "s", (lease("a"),), queue))
     assert lines(found)[:2] == [
         "small has waited for semaphore/s for 3s: it wants 1 permit, 1 of 2 is free; it is number 2 of 2 in the queue",
-        "  big is ahead in the queue, waiting for 3s, and wants 2 permits; "
-        "the queue is first in, first out, so no request may pass it",
+        (
+            "  big is ahead in the queue, waiting for 3s, and wants 2 permits; "
+            "the queue is first in, first out, so no request may pass it"
+        ),
     ]
 
 
@@ -82,8 +84,10 @@ def test_a_reader_waits_behind_a_queued_writer() -> None:
     found = told("r2", permits(Kind.RWMUTEX, "x", (lease("r1", mode="read"),), queue))
     assert lines(found) == [
         "r2 has waited for rwmutex/x for 3s: it wants to read; it is number 2 of 2 in the queue",
-        "  w is ahead in the queue, waiting for 3s, and wants to write; "
-        "the queue is first in, first out, so no request may pass it",
+        (
+            "  w is ahead in the queue, waiting for 3s, and wants to write; "
+            "the queue is first in, first out, so no request may pass it"
+        ),
         "  r1 has held rwmutex/x to read for 1m; the lease expires in 4m, unless it is renewed",
     ]
 

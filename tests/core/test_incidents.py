@@ -57,6 +57,8 @@ EXTRACTED = stage("extracted", [EXTRACT], [TRANSFORM])
 TIMED_OUT = {"phase": "Failed", "reason": "timeout with 0/1 arrived"}
 GUEST = waiter(f"@etl/{EXTRACT}", pod=EXTRACT, namespace="etl")
 PAUSED = replace(permits(Kind.SEMAPHORE, "db", (), (GUEST,), spec=SemaphoreSpec(0)), namespace="shared", owner="cr/1")
+VICTIMS = [failure(pod, "barrier/transformed/tonight", 6) for pod in LOADS]
+GAVE_UP = failure(TRANSFORM, "barrier/extracted/tonight", 3)
 SHARD = "Job extract-29971863, index 2, failed: container main exited with code 7"
 RERUN = "koncli rerun --run tonight -n etl"
 
@@ -81,7 +83,7 @@ INCIDENTS = {
     "timeout without a failure": (
         night(
             stage("extracted", **TIMED_OUT),
-            stage("x", [TRANSFORM], [], [failure(TRANSFORM, "barrier/extracted/tonight")]),
+            stage("x", [TRANSFORM], [], [GAVE_UP]),
         ),
         (TRANSFORM,),
         "barrier/extracted/tonight has failed: timeout with 0/1 arrived",
@@ -120,8 +122,10 @@ INCIDENTS = {
     "deadlock of barriers": (
         Scene("etl", (stage("a", [EXTRACT], [TRANSFORM]), stage("b", [TRANSFORM], [EXTRACT]))),
         (EXTRACT, TRANSFORM),
-        f"likely a deadlock: {TRANSFORM} waits for barrier/a/tonight, where {EXTRACT} has not arrived; "
-        f"{EXTRACT} waits for barrier/b/tonight, where {TRANSFORM} has not arrived",
+        (
+            f"likely a deadlock: {TRANSFORM} waits for barrier/a/tonight, where {EXTRACT} has not arrived; "
+            f"{EXTRACT} waits for barrier/b/tonight, where {TRANSFORM} has not arrived"
+        ),
         "change the order of these waits; koncli check finds such cycles in manifests",
     ),
     "holder that hangs": (
@@ -147,7 +151,7 @@ INCIDENTS = {
             "etl",
             (
                 stage("extracted", [EXTRACT]),
-                stage("transformed", [TRANSFORM], LOADS, [failure(TRANSFORM, "barrier/extracted/tonight", 3)]),
+                stage("transformed", [TRANSFORM], LOADS, [GAVE_UP]),
             ),
         ),
         (TRANSFORM, *LOADS),
@@ -187,8 +191,7 @@ def test_jobs_that_failed_in_their_waits_are_victims():
 
 
 def test_a_job_is_its_own_cause_once_the_object_of_its_wait_has_opened():
-    gave_up = failure(TRANSFORM, "barrier/extracted/tonight", 3)
-    scene = Scene("etl", (stage("extracted", phase="Open"), stage("transformed", [TRANSFORM], LOADS, [gave_up])))
+    scene = Scene("etl", (stage("extracted", phase="Open"), stage("transformed", [TRANSFORM], LOADS, [GAVE_UP])))
     (cause,) = overview(scene).causes
     assert cause.text.startswith("Job transform-29971863 failed in its wait for barrier/extracted/tonight")
 

@@ -1,49 +1,89 @@
-"""Conditions, Events and warnings of a real cluster report waits that make no progress."""
-
-from __future__ import annotations
+"""Incidents on a real cluster: `koncli explain` names the cause from the last Job, and its first repair ends them."""
 
 import json
-from typing import TYPE_CHECKING
+import shlex
+import subprocess
 
-from tests.e2e.cluster import PATIENCE
-from tests.e2e.test_admission import annotated, job
-from tests.e2e.test_objects import barrier
-from tests.support.servers import until
+import pytest
 
-if TYPE_CHECKING:
-    from tests.e2e.cluster import Namespace
+from tests.e2e.cluster import Namespace, kubectl
+from tests.e2e.test_bad_night import barrier, ends, job, koncli, soon
 
-
-def test_a_new_object_is_not_ready_before_the_controller_has_read_it(namespace: Namespace) -> None:
-    answer = json.loads(namespace("create", "-o", "json", "-f", "-", given=json.dumps(barrier("b", expected=1))))
-    (ready,) = answer["status"]["conditions"]
-    assert (ready["type"], ready["status"]) == ("Ready", "Unknown")
-    namespace("wait", "--for=condition=Ready", "barrier/b", "--timeout=30s")
+FLAKY = "koncli once check fixed || exit 7"
 
 
-def test_describe_names_the_failed_job_that_a_barrier_waits_for(namespace: Namespace) -> None:
-    namespace.apply(barrier("extract-complete", expected=2))
-    namespace.run("orders", "koncli barrier arrive extract-complete extract-orders")
-    failing = annotated("extract-products", "false", arrive_barrier="extract-complete")
-    namespace.apply(job("extract-products", failing, backoffLimit=0))
-    until(
-        lambda: "CannotOpen" in namespace("describe", "barrier/extract-complete"),
-        "describe shows the Event",
-        timeout=PATIENCE,
-        interval=1,
-    )
-    assert "because extract-products has failed: container " in namespace("describe", "barrier/extract-complete")
+def thing(kind, name, **spec):
+    return {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def test_a_namespace_with_narrow_limits_takes_pods_with_annotations(namespace: Namespace) -> None:
-    limits = {"type": "Container", "min": {"memory": "48Mi"}, "max": {"cpu": "400m", "memory": "1Gi"}}
-    limits["maxLimitRequestRatio"] = {"cpu": "4"}
-    limits["default"] = limits["defaultRequest"] = {"cpu": "100m", "memory": "64Mi"}
-    metadata = {"name": "narrow"}
+def pipeline(namespace, extract, **spec):
+    """Start `load` and `report` behind this Job."""
+    namespace.apply(barrier("extracted", expected=1, **spec), barrier("loaded", expected=1, **spec))
+    soon(lambda: namespace.there("secret/konductor-connection"), "the namespace is connected")
     namespace.apply(
-        {"apiVersion": "v1", "kind": "LimitRange", "metadata": metadata, "spec": {"limits": [limits]}},
-        {"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {"name": "m"}, "spec": {}},
+        job("load", "true", {"wait-barrier": "extracted", "arrive-barrier": "loaded"}),
+        job("report", "true", {"wait-barrier": "loaded"}),
     )
-    namespace.apply(annotated("load", "true", acquire_mutex="m"))
-    containers = {each["name"]: each for each in namespace.get("pod/load")["spec"]["initContainers"]}
-    assert containers["konductor-acquire"]["resources"]["limits"]["cpu"] == "400m"
+    for name in ("extracted", "loaded"):
+        namespace.until_status(f"barrier/{name}", {"waiting": 1})
+    namespace.apply(extract)
+
+
+def diagnosis(namespace, start):
+    """Return the first repair, once the first line of the report's explanation begins like this."""
+    soon(lambda: koncli(namespace, "explain", "report").startswith(f"Cause    {start}"), f"the cause is {start}")
+    found = json.loads(koncli(namespace, "explain", "report", "-o", "json"))
+    assert len(found["causes"]) == 1
+    assert not namespace.get("job/load")["status"].get("succeeded")
+    assert " arrive " not in koncli(namespace, "explain", "report", "-o", "wide")
+    return next(remedy["command"] for remedy in found["remedies"] if remedy["type"] in {"repair", "override"})
+
+
+def repair(namespace, command, **env):
+    program, *arguments = shlex.split(command)
+    if program == "koncli":
+        koncli(namespace, *arguments)
+    else:
+        subprocess.run(["env", *(f"{name}={value}" for name, value in env.items()), program, *arguments], check=True)
+    ends(namespace, "Complete", "extract", "load", "report")
+
+
+@pytest.mark.parametrize("on_failure", ["Wait", "Fail"])
+def test_a_failed_job_is_the_cause_of_waits_and_of_failed_waits(namespace, on_failure):
+    namespace.apply(thing("Once", "fixed"))
+    pipeline(namespace, job("extract", FLAKY, {"arrive-barrier": "extracted"}), onFailure=on_failure)
+    ends(namespace, "Failed", "extract", *(["load", "report"] if on_failure == "Fail" else []))
+    command = diagnosis(namespace, "Job extract failed: container ")
+    namespace.until_status("barrier/extracted", {"blockedBy": "extract failed"})
+    koncli(namespace, "once", "run", "fixed", "--", "true")
+    repair(namespace, command)
+
+
+@pytest.mark.parametrize(
+    "image, cause", [(None, "stuck has held mutex/table"), ("localhost/none:1", "Pod stuck cannot")]
+)
+def test_a_holder_that_hangs_or_cannot_start_is_the_cause(namespace, image, cause):
+    namespace.apply(thing("Mutex", "table"))
+    holder = job("stuck", "trap exit TERM; sleep 900 & wait", {"acquire-mutex": "table"})["spec"]["template"]
+    holder["metadata"]["name"] = "stuck"
+    holder["spec"]["containers"][0] |= {"image": image, "imagePullPolicy": "Never"} if image else {}
+    soon(lambda: namespace.there("secret/konductor-connection"), "the namespace is connected")
+    namespace.apply({"apiVersion": "v1", "kind": "Pod", **holder})
+    namespace.until_status("mutex/table", {"phase": "Locked"})
+    pipeline(namespace, job("extract", "true", {"acquire-mutex": "table", "arrive-barrier": "extracted"}))
+    repair(namespace, diagnosis(namespace, cause))
+
+
+def test_a_paused_semaphore_of_a_shared_namespace_is_the_cause(namespace):
+    host = Namespace(f"{namespace.name}-shared")
+    kubectl("create", "namespace", host.name)
+    try:
+        kubectl("annotate", "namespace", host.name, f"konductor.io/shared-with={namespace.name}")
+        host.apply(thing("Semaphore", "db", permits=0))
+        asks = {"acquire-namespace": host.name, "acquire-semaphore": "db", "arrive-barrier": "extracted"}
+        pipeline(namespace, job("extract", "true", asks))
+        command = diagnosis(namespace, f"in namespace {host.name}: semaphore/db is paused")
+        assert "semaphore/db is paused" in koncli(namespace, "top", "--once")
+        repair(namespace, command, KUBE_EDITOR="sed -i 's/^  permits: 0/  permits: 1/'")
+    finally:
+        kubectl("delete", "namespace", host.name, "--wait=false")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from itertools import product
 from typing import TYPE_CHECKING, Any, Final, Literal
 
@@ -68,10 +67,12 @@ def test_the_keyboard_leads_from_a_deadlock_to_the_command_that_resolves_it(
 
     tab_to(page.get_by_role("link", name="Skip to the content"))
     page.keyboard.press("Enter")
-    tab_to(page.get_by_role("link", name=re.compile("what to do")).first)
+    tab_to(page.locator(".cause .more").first)
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", level=1)).to_contain_text("mutex/")
     expect(page.get_by_role("main")).to_be_focused()
+    tab_to(page.get_by_text("More remedies"))
+    page.keyboard.press("Enter")
     tab_to(page.get_by_role("button", name="Copy").first)
     page.keyboard.press("Enter")
     expect(page.locator("#notice")).to_have_text("Copied")

@@ -34,7 +34,7 @@ def test_two_thousand_objects_can_be_searched_and_cost_redis_few_commands(
     served = serve(cli)
     page.goto(served.page("/etl"))
     expect(page.get_by_role("search")).to_contain_text("2000 of 2000")
-    expect(page.locator(".stuck li").first).to_contain_text("3 requests wait")
+    expect(page.locator(".cause").first).to_contain_text("Blocks waiter-")
     expect(page.locator("tbody tr")).to_have_count(100)
     page.get_by_label("Name or holder").fill("waiter-499")
     expect(page.locator("tbody tr th")).to_have_text(["mutex/m0990"])

@@ -33,11 +33,13 @@ def test_a_deadlock_is_shown_on_top_until_the_command_that_the_page_offers_resol
     queue(cli.k, "semaphore/absent", "loader")
     served = serve(cli)
     page.goto(served.page("/etl"))
-    first = page.locator(".stuck li").first
+    first = page.locator(".cause").first
     expect(first).to_contain_text("deadlock: merge-")
 
-    first.get_by_role("link", name=re.compile("what to do")).click()
-    expect(page.get_by_role("heading", name="Ways out")).to_be_visible()
+    first.locator(".more").click()
+    expect(page.get_by_role("heading", name="Why it is stuck")).to_be_visible()
+    page.get_by_text("More remedies").click()
+    expect(page.locator(".risk").first).to_contain_text("may keep working beside the next holder")
     context.grant_permissions(["clipboard-read", "clipboard-write"], origin=served.origin)
     page.get_by_role("button", name="Copy").first.click()
     expect(page.get_by_role("status")).to_have_text("Copied")
@@ -46,7 +48,7 @@ def test_a_deadlock_is_shown_on_top_until_the_command_that_the_page_offers_resol
 
     expect(page.get_by_text("deadlock:")).to_have_count(0)
     page.get_by_role("link", name="etl", exact=True).click()
-    expect(page.locator(".stuck li").first).to_contain_text("semaphore/absent")
+    expect(page.locator(".cause").first).to_contain_text("semaphore/absent")
     expect(page.get_by_text("deadlock:")).to_have_count(0)
 
 
@@ -91,7 +93,7 @@ def test_rows_keep_their_order_and_the_user_focus_and_selection_while_objects_ch
     cli.k.semaphore("b").delete()
     cli.k.mutex("m").define()
     expect(rows).to_have_text(["mutex/m", "semaphore/a", "semaphore/c", "semaphore/d"])
-    expect(page.locator(".stuck li")).to_contain_text("worker")
+    expect(page.locator(".cause")).to_contain_text("worker")
     expect(page.get_by_role("link", name="semaphore/c")).to_be_focused()
     assert page.evaluate("getSelection().toString()") == selected
 

@@ -45,7 +45,7 @@ def test_the_demo_pipeline_can_be_watched_from_the_first_pod_to_the_end(local: L
     box("barrier/transform-complete", "3 of 3 arrived")
     run.wait_for("complete: 10 jobs")
     expect(page.locator("table.timeline tbody tr")).to_have_count(10)
-    expect(page.get_by_role("heading", name="What decided how long it took")).to_be_visible()
+    expect(page.get_by_role("heading", name="Critical path")).to_be_visible()
 
     page.locator("table.timeline").get_by_role("link", name=re.compile("^load-warehouse")).first.click()
     expect(page.get_by_role("heading", level=1)).to_contain_text("load-warehouse-")

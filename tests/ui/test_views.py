@@ -100,7 +100,7 @@ def test_the_longest_wait_of_an_object_counts() -> None:
 def test_the_time_until_the_next_start_counts_down_between_two_reads() -> None:
     api = permits(Kind.SEMAPHORE, "api", (), (waiter("w"),), spec=SemaphoreSpec(1, window_ms=60_000))
     later = State.at(NOW + 20_000, "etl", [replace(api, in_use=1, next_change_ms=50_000)], Awaited())
-    assert later.overview.stuck[0].text.endswith("the next may start in 30s")
+    assert later.causes[0].text.endswith("the next may start in 30s")
 
 
 def test_a_keyed_object_shows_how_many_of_its_keys_are_in_use() -> None:
@@ -198,7 +198,7 @@ def test_texts_fit_into_their_boxes() -> None:
     name = "extract-customer-lifetime-value-prediction"
     uses = [Use(f"{name}-{i}", "mutex/m", "holds") for i in range(30)]
     states = {"mutex/m": (f"held by {name}", ""), **{use.actor: ("works", "") for use in uses}}
-    lines = {line for box in draw(uses, states).boxes for line in box.lines}
+    lines = {line for box in draw(uses, states).boxes for line in box.lines()}
     assert {"mutex/m", "and 29 more: works"} < lines
     assert max(map(len, lines)) < 30
 

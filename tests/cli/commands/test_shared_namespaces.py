@@ -107,7 +107,7 @@ def test_a_guest_finds_its_pods_in_the_host(guest: Cli) -> None:
     assert "@team-b/load" not in str(found)
     assert found["remedies"][-1]["command"].endswith(" -n etl")
     assert "@team-a/x has held 1 permit of semaphore/db" in guest("explain", "x").out
-    assert guest("explain", "etl/semaphore/db").out.startswith("in namespace etl: semaphore/db: 3 of 4")
+    assert "\nin namespace etl: semaphore/db: 3 of 4" in guest("explain", "etl/semaphore/db").out
     assert "in namespace team-a" in guest("explain", "nobody").error
 
 
@@ -124,10 +124,10 @@ def test_the_overview_of_a_guest_has_what_concerns_it_in_the_host(host: Cli, gue
         host.k.mutex(name).define()
         ask(host, Kind.MUTEX, name, holder, "@team-b/y")
     assert guest("explain", "-o", "name").out.split() == ["etl/semaphore/db", "etl/mutex/ours"]
-    lines = guest("explain").out.splitlines()
-    assert lines[0].startswith("in namespace etl: semaphore/db: 1 waiting")
-    assert lines[0].endswith("; waiting from team-a: load")
-    assert lines[-1].startswith("koncli explain etl/semaphore/db -n team-a ")
+    cause, waits, _ = guest("explain").out.split("\n\n")
+    assert cause.startswith("Cause    in namespace etl: @team-a/shop-7d9c5b8f64-x7k2p and @team-a/x have held")
+    assert waits.startswith("in namespace etl: semaphore/db: 1 waiting")
+    assert waits.splitlines()[0].endswith("; waiting from team-a: load")
     assert guest.k.stuck().pods == {"load"}
 
 
