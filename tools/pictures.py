@@ -52,10 +52,11 @@ def _night(page: Page, folder: Path) -> None:
     """Show what is stuck, why, and how a semaphore was used."""
     with Server("valkey", folder, tcp=True) as server, cli_on(server.tcp_url, folder) as cli:
         night.build(cli.k)
+        night.fail_shard(cli.k)
         _use(cli.k, "report-workers")
         served = serve(cli)
         page.goto(served.page("/etl"))
-        _save(page, "overview")
+        _save(page, "overview", until="#objects")
         page.goto(served.page("/etl/mutex/orders"))
         _save(page, "object", until="#holders")
         page.goto(served.page("/etl/semaphore/report-workers"))

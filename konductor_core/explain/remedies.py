@@ -86,9 +86,8 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield Remedy("create what the pod lacks, or correct its template and replace its Job")
         case "held":
             yield from _of_holders(sorted(evidence[1:], key=lambda held: held.lease.since_ms), "if it hangs, ")
-            yield from _raising(
-                graph, [node for node in behind if isinstance(node, Wait) and graph.is_capped(node)][:1]
-            )
+            capped = [node for node in behind if isinstance(node, Wait) and graph.is_capped(node)]
+            yield from _raising(graph, capped[:1])
         case "running":
             yield Remedy("see whether its pods run", _kubectl(namespace, "get", "pods"), "inspect")
         case _:

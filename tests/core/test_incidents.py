@@ -70,9 +70,7 @@ INCIDENTS = {
             (
                 stage("extracted", failures=[failure(EXTRACT)], **TIMED_OUT),
                 stage("transformed", failures=[failure(TRANSFORM, "barrier/extracted/tonight", 6)], **TIMED_OUT),
-                stage(
-                    "loaded", failures=[failure(pod, "barrier/transformed/tonight", 6) for pod in LOADS], **TIMED_OUT
-                ),
+                stage("loaded", failures=VICTIMS, **TIMED_OUT),
             ),
             failed_waits={REPORT: ObjectRef(Kind.BARRIER, "etl", "loaded", "tonight")},
         ),

@@ -59,9 +59,7 @@ def test_a_failed_job_is_the_cause_of_waits_and_of_failed_waits(namespace, on_fa
     repair(namespace, command)
 
 
-@pytest.mark.parametrize(
-    "image, cause", [(None, "stuck has held mutex/table"), ("localhost/none:1", "Pod stuck cannot")]
-)
+@pytest.mark.parametrize("image, cause", [(None, "stuck has held"), ("localhost/none:1", "Pod stuck cannot")])
 def test_a_holder_that_hangs_or_cannot_start_is_the_cause(namespace, image, cause):
     namespace.apply(thing("Mutex", "table"))
     holder = job("stuck", "trap exit TERM; sleep 900 & wait", {"acquire-mutex": "table"})["spec"]["template"]

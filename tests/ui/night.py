@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.flows import upkeep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
+from tests.support.failed_jobs import failed, report
 from tests.ui.serving import deadlock, hold, listen, queue
 
 if TYPE_CHECKING:
     from konductor_core import Konductor
 
-__all__ = ["PAGES", "build"]
+__all__ = ["PAGES", "build", "fail_shard"]
 
 LATE: Final = "extract-analytics-7xq9d"
 """The pod that three others wait for."""
@@ -49,3 +50,22 @@ def build(k: Konductor) -> None:
         k.mutex("partitions", key=key).lock(holder=f"compact-{key[-2:]}", timeout=0)
     k.once("schema-v12").define()
     k.once("schema-v12").begin(holder="migrate-z5t2n").complete("v12")
+
+
+def fail_shard(k: Konductor, run: str = "2026-12-26") -> None:
+    """Make a run of three stages, of which the last waits first. One shard of the first has failed."""
+    extract, transform, load = (f"{name}-29971863" for name in ("extract", "transform", "load"))
+    loads = [f"{load}-{index}" for index in range(3)]
+    for stage, expected, waiting in (
+        ("loaded", loads, ["report-29971863"]),
+        ("transformed", [transform], loads),
+        ("extracted", [f"{extract}-{index}" for index in range(4)], [transform]),
+    ):
+        k.barrier(stage).define(len(expected), keyed=True, timeout="6h")
+        listen(k, f"{stage}/{run}", *(f"{name}-x7k2p" for name in waiting))
+        keys = ObjectKeys(k.namespace, Kind.BARRIER, stage, run)
+        k.driver.run(upkeep.expect(keys, {name: name for name in expected}))
+    for index in (0, 1, 3):
+        k.barrier("extracted", key=run).arrive(f"{extract}-{index}")
+    shard = {"id": f"{extract}-2", "name": f"{extract}-2", "pod": f"{extract}-2-jjjm5"}
+    report(k, f"barrier/extracted/{run}", failed(**shard, job=extract, cron_job="extract"))

@@ -72,7 +72,7 @@ def hold(k: Konductor, ref: str, *pods: str) -> None:
 
 def listen(k: Konductor, barrier: str, *holders: str) -> None:
     """Let each holder wait at a barrier, for as long as one whose process is busy: a minute."""
-    keys = ObjectKeys(k.namespace, Kind.BARRIER, barrier)
+    keys = ObjectKeys(k.namespace, Kind.BARRIER, *barrier.split("/"))
     for holder in holders:
         k.driver.call(
             Call(FUNCTIONS["barrier_wait"], keys.meta, (new_request_id(), holder, 0, "", waiter_name(holder, "")))

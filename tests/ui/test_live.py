@@ -60,13 +60,13 @@ def test_the_holder_of_a_lock_is_a_link_in_the_overview(cli: Cli, page: Page) ->
     expect(page.get_by_role("heading", level=1)).to_have_text("worker")
 
 
-def test_a_pod_that_a_barrier_misses_is_a_link_to_the_command_that_arrives_for_it(cli: Cli, page: Page) -> None:
+def test_a_pod_that_a_barrier_misses_has_a_page_and_is_not_arrived_for(cli: Cli, page: Page) -> None:
     night.build(cli.k)
-    page.goto(serve(cli).page("/etl"))
+    page.goto(serve(cli).page("/etl/barrier/extract-complete"))
+    expect(page.locator(".cause")).to_contain_text(f"{night.LATE} has not finished")
+    expect(page.get_by_role("main")).not_to_contain_text("koncli barrier arrive")
     page.get_by_role("link", name=night.LATE).click()
     expect(page.get_by_role("main")).to_contain_text("it is missing at barrier/extract-complete")
-    assert cli.shell(page.locator(".command code").inner_text()).code == 0
-    expect(page.get_by_role("main")).to_contain_text("it has arrived at barrier/extract-complete")
 
 
 def test_a_page_shows_durations_before_it_is_painted(cli: Cli, page: Page) -> None:
@@ -82,7 +82,7 @@ def test_rows_keep_their_order_and_the_user_focus_and_selection_while_objects_ch
     for name in ("a", "b", "c", "d"):
         cli.k.semaphore(name).define(1)
     page.goto(serve(cli).page("/etl"))
-    rows = page.locator("tbody tr th")
+    rows = page.locator("tbody tr[id] th")
     page.get_by_role("link", name="semaphore/c").focus()
     page.evaluate("getSelection().selectAllChildren(document.getElementById('o-semaphore/d'))")
     selected = page.evaluate("getSelection().toString()")

@@ -168,7 +168,7 @@ def test_any_history_can_be_shown(written: dict[str, list[Event]]) -> None:
     for run in pipeline.view(state, {})["runs"]:
         assert boxes(state, run=run)
     for name in state.past.names():
-        assert holder.view(state, name, str)["past"]
+        assert holder.view(state, name)["past"]
 
 
 def test_a_pod_that_has_ended_has_a_page_with_what_it_did(cli: Cli, page: Page) -> None:

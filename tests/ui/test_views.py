@@ -115,7 +115,7 @@ def test_a_keyed_object_has_no_explanation_as_its_keys_have() -> None:
     keyed = barrier("extracted", 3, spec=BarrierSpec(3, keyed=True))
     monday = replace(keyed, key="monday")
     found = state(keyed, monday, mutex("orders", "load", "report"))
-    assert [objects.view(found, each.ref, (), str)["is_explained"] for each in (keyed, monday)] == [False, True]
+    assert [objects.view(found, each.ref, ())["is_explained"] for each in (keyed, monday)] == [False, True]
 
 
 def test_a_once_whose_run_has_failed_is_not_called_new() -> None:
@@ -199,8 +199,8 @@ def test_texts_fit_into_their_boxes() -> None:
     uses = [Use(f"{name}-{i}", "mutex/m", "holds") for i in range(30)]
     states = {"mutex/m": (f"held by {name}", ""), **{use.actor: ("works", "") for use in uses}}
     lines = {line for box in draw(uses, states).boxes for line in box.lines()}
-    assert {"mutex/m", "and 29 more: works"} < lines
-    assert max(map(len, lines)) < 30
+    assert {"mutex", "m", "and 29 more: works"} < lines
+    assert max(map(len, lines)) < 23
 
 
 def test_an_expected_pod_is_not_shown_as_arrived() -> None:

@@ -116,7 +116,6 @@ class LongWaits:
                 room -= 1
                 diagnosis = diagnosis or Diagnosis(WaitGraph(await self._store.run(read_with_hosts(graph.namespace))))
                 text = _with_cause(graph, wait, diagnosis.causes([wait]))
-                text = sentences.elsewhere(graph.namespace, text) if wait.namespace else text
                 await self._notices.tell(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
             known.add(mark)
 
@@ -139,10 +138,15 @@ class LongWaits:
 def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
     """Describe a wait with its first cause. An Event is too short for the risks of remedies, so it leaves those out."""
     if not causes:
-        return sentences.waiting(graph, wait)
+        return _waiting(graph, wait)
     safe = [remedy for remedy in causes[0].remedies if remedy.command and not remedy.risk][:2]
-    commands = [f"{remedy.type.capitalize()}: {remedy.command}" for remedy in safe]
-    return ". ".join([f"Cause: {causes[0].text}", sentences.waiting(graph, wait), *commands])
+    commands = "; ".join(f"{remedy.type}: {remedy.command}" for remedy in safe)
+    return f"Cause: {causes[0].text}{commands and f' ({commands})'}. {_waiting(graph, wait)}"
+
+
+def _waiting(graph: WaitGraph, wait: Wait) -> str:
+    text = sentences.waiting(graph, wait)
+    return sentences.elsewhere(graph.namespace, text) if wait.namespace else text
 
 
 def _seconds(graph: WaitGraph, wait: Wait) -> float:

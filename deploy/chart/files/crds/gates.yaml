@@ -235,11 +235,11 @@ spec:
                     lastTransitionTime:
                       type: string
                       format: date-time
-                      description: The last change of its status.
+                      description: Its last change.
                     observedGeneration:
                       type: integer
                       format: int64
-                      description: The generation that it is based on.
+                      description: Its generation.
               timeout: &id007
                 description: The gate fails if it is not open this long after it was created or reset.
                 type: string

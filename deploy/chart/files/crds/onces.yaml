@@ -319,7 +319,7 @@ spec:
                 type: integer
                 format: int64
               listeners: &id022
-                description: The waiters that would not run it themselves.
+                description: Waiters that do not run it.
                 type: array
                 items:
                   type: object
@@ -431,11 +431,11 @@ spec:
                     lastTransitionTime:
                       type: string
                       format: date-time
-                      description: The last change of its status.
+                      description: Its last change.
                     observedGeneration:
                       type: integer
                       format: int64
-                      description: The generation that it is based on.
+                      description: Its generation.
             default:
               conditions:
               - type: Ready

@@ -450,11 +450,11 @@ spec:
                     lastTransitionTime:
                       type: string
                       format: date-time
-                      description: The last change of its status.
+                      description: Its last change.
                     observedGeneration:
                       type: integer
                       format: int64
-                      description: The generation that it is based on.
+                      description: Its generation.
             default:
               conditions:
               - type: Ready
