@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 PICTURES: Final = ROOT / "docs/pictures"
-WIDTH: Final = 1000
+WIDTH: Final = 1200
 COLOURS: Final = 256
 MOST: Final = 150_000
 """Bytes of one picture at most: a clone has all of its versions."""

@@ -261,7 +261,7 @@ def _failed(status: BarrierStatus | WaitGroupStatus) -> str:
     if not status.failures:
         return ""
     first, *others = status.failures
-    text = "" if first.summary in (status.reason or "") else f"; {first.summary}"
+    text = "" if f"{first.shown} has failed" in (status.reason or "") else f"; {first.summary}"
     return text + (f"; also failed: {named([each.shown for each in others])}" if others else "")
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from konductor_core.controller.objects.projection import project
 from konductor_core.explain.explanation import explain
 from konductor_core.explain.overview import overview
 from konductor_core.flows.obstacles import UNREADY, Obstacle
@@ -203,3 +204,17 @@ def test_a_failure_that_a_quorum_can_do_without_is_no_cause():
 def test_a_chain_of_thousands_of_waits_is_followed_to_its_end():
     locks = [queued(f"m{number}", f"p{number + 1}", f"p{number}") for number in range(1_500)]
     assert overview(Scene("etl", tuple(locks))).causes[0].text == "p1500 has held mutex/m1499 for 1m"
+
+
+@pytest.mark.parametrize(
+    "failures, spec, shown",
+    [
+        ([], BarrierSpec(2), None),
+        ([failure(EXTRACT)], BarrierSpec(2, quorum=1), None),
+        ([failure(EXTRACT)], BarrierSpec(2), "extract-29971863-2 failed (tonight)"),
+        ([GAVE_UP], BarrierSpec(2), "transform-29971863 failed waiting (tonight)"),
+        ([GAVE_UP, failure(EXTRACT)], BarrierSpec(2, quorum=1), "extract-29971863-2 and 1 more failed (tonight)"),
+    ],
+)
+def test_kubectl_shows_without_which_job_a_barrier_cannot_open(failures, spec, shown):
+    assert project(stage("b", failures=failures, spec=spec), {}, 1).get("blockedBy") == shown

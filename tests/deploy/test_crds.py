@@ -131,7 +131,11 @@ def test_its_names_are_those_of_its_kind(crd: Document) -> None:
 def test_its_columns_show_fields_that_exist_and_end_with_the_age(crd: Document) -> None:
     (version,) = crd["spec"]["versions"]
     columns = version["additionalPrinterColumns"]
-    assert columns[-1] == {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"}
+    assert [each for each in columns if each["name"] != "Blocked by"][-1] == {
+        "name": "Age",
+        "type": "date",
+        "jsonPath": ".metadata.creationTimestamp",
+    }
     types: dict[str, Any] = {path: node["type"] for path, node in walk(root(crd))}
     for column in columns[:-1]:
         assert types[column["jsonPath"]] == column["type"], column["name"]

@@ -65,6 +65,20 @@ def test_old_and_new_clients_share_locks_and_barriers_and_wake_each_other(
         assert waiting.end().code == 0
 
 
+@pytest.mark.parametrize("policy", ["KeepNewest", "Replace"])
+def test_an_old_client_excludes_and_is_excluded_at_a_mutex_with_on_conflict(past, server, tmp_path, policy):
+    with koncli(server.url, past, tmp_path) as old, koncli(server.url, "", tmp_path) as new:
+        mutex = new.k.mutex("table")
+        mutex.define(on_conflict=policy)
+        assert old.start("mutex", "lock", "table", "--holder", "first").end().code == 0
+        for holder, name, waiter, successor in ((old, "first", new, "second"), (new, "second", old, "third")):
+            waiting = waiter.start("mutex", "lock", "table", "--holder", successor, "--timeout", "1m")
+            waiting.said("position 1 in the queue")
+            assert [lease.holder for lease in mutex.status().holders] == [name]
+            assert holder.start("mutex", "unlock", "table", "--holder", name).end().code == 0
+            assert waiting.end().code == 0
+
+
 def test_a_pod_whose_release_no_controller_has_loaded_says_so(
     release: str, past: str, fresh_server: FreshServer, tmp_path: Path
 ) -> None:

@@ -15,7 +15,7 @@ from konductor_core.errors import Unavailable
 from konductor_core.explain import sentences
 from konductor_core.explain.causes import Diagnosis
 from konductor_core.explain.graph import WaitGraph
-from konductor_core.flows.scenes import Scene, read_awaited, read_with_hosts
+from konductor_core.flows.scenes import Scene, read_awaited, read_scene, read_with_hosts
 from konductor_core.pods.annotations import ACQUIRES, ENABLED_LABEL, WAITS
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import ObjectRef
@@ -103,7 +103,7 @@ class LongWaits:
     async def _report(self, graph: WaitGraph) -> None:
         """Write an Event to each pod that has waited for long, unless it has one for the same hour."""
         told, known = self._told.pop(graph.namespace, set()), self._told[graph.namespace]
-        room, diagnosis = EVENTS_AT_ONCE, None
+        room, diagnoses = EVENTS_AT_ONCE, dict[object, Diagnosis]()
         for wait in sorted(graph.waits(), key=lambda each: each.since_ms):
             seconds, is_defined = _seconds(graph, wait), wait.ref in graph.statuses
             pod = self._pod_of(wait)
@@ -114,8 +114,11 @@ class LongWaits:
                 continue
             if mark not in told:
                 room -= 1
-                diagnosis = diagnosis or Diagnosis(WaitGraph(await self._store.run(read_with_hosts(graph.namespace))))
-                text = _with_cause(graph, wait, diagnosis.causes([wait]))
+                read = read_scene if wait.namespace else read_with_hosts  # a guest may not see its host's own hosts
+                if read not in diagnoses:
+                    diagnoses[read] = Diagnosis(WaitGraph(await self._store.run(read(graph.namespace))))
+                text = _with_cause(graph, wait, diagnoses[read].causes([wait]))
+                text = sentences.elsewhere(graph.namespace, text) if wait.namespace else text
                 await self._notices.tell(pod.key, pod.uid, "LongWait", text, identity=f"{mark}")
             known.add(mark)
 
@@ -138,15 +141,10 @@ class LongWaits:
 def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
     """Describe a wait with its first cause. An Event is too short for the risks of remedies, so it leaves those out."""
     if not causes:
-        return _waiting(graph, wait)
+        return sentences.waiting(graph, wait)
     safe = [remedy for remedy in causes[0].remedies if remedy.command and not remedy.risk][:2]
     commands = "; ".join(f"{remedy.type}: {remedy.command}" for remedy in safe)
-    return f"Cause: {causes[0].text}{commands and f' ({commands})'}. {_waiting(graph, wait)}"
-
-
-def _waiting(graph: WaitGraph, wait: Wait) -> str:
-    text = sentences.waiting(graph, wait)
-    return sentences.elsewhere(graph.namespace, text) if wait.namespace else text
+    return f"Cause: {causes[0].text}{commands and f' ({commands})'}. {sentences.waiting(graph, wait)}"
 
 
 def _seconds(graph: WaitGraph, wait: Wait) -> float:

@@ -59,7 +59,7 @@ async def test_explain_names_the_reason_for_which_a_holder_cannot_start(any_serv
         assert (await explained(stage, "typo", reason)).summary == reason
         wait = asyncio.create_task(pods.acquire(stage, "next", wait=True))
         found = await explained(stage, "next", reason)
-        assert [each.command for each in found.remedies] == ["kubectl -n etl delete pod typo"]
+        assert found.remedies[1].command == "kubectl -n etl delete pod typo"
         assert exists(stage, "typo")
         await pods.delete(stage, "typo")
         await wait

@@ -189,3 +189,25 @@ def test_a_later_state_of_a_pod_keeps_its_last_failure_and_its_end():
     assert pod("running gone").after(pod("crash evicted")) == pod("crash evicted gone")
     assert pod("ok deleted").after(pod("crash evicted")).phase == "Succeeded"
     assert pod("ok").after(pod("running marked")).lost_lease
+
+
+WAITER = "konductor-wait-barrier-a"
+
+
+@pytest.mark.parametrize(
+    "ending, is_past_deadline, waits",
+    [
+        ({"exit": Exit(WAITER, 6, "Error", "barrier/a/monday has failed: timeout")}, False, ["barrier/a/monday"]),
+        ({"exit": Exit("konductor-acquire", 3, "Error", "timed out on mutex/m: held")}, False, ["mutex/m"]),
+        ({"exit": Exit(WAITER, 3)}, False, ["barrier/a/monday"]),
+        ({"exit": Exit("main", 3)}, False, ["gate/g/monday"]),
+        ({"stopped": "WaitFailed"}, False, ["barrier/a/monday"]),
+        ({"exit": Exit(WAITER, 143), "stopped": "Deleted"}, True, ["barrier/a/monday"]),
+        ({"exit": Exit(WAITER, 143), "stopped": "Deleted"}, False, []),
+        ({"exit": Exit("main", 143), "stopped": "Deleted"}, True, []),
+        ({"exit": Exit("main", 7)}, False, []),
+    ],
+)
+def test_a_pod_has_failed_in_a_wait_if_that_gave_up_or_outlasted_a_deadline(ending, is_past_deadline, waits):
+    attempt = replace(read(), awaited=("barrier/a",), called_waits=("gate/g",), run="monday", **ending)
+    assert attempt.failed_waits(is_past_deadline=is_past_deadline) == waits
