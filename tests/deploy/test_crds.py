@@ -128,16 +128,13 @@ def test_its_names_are_those_of_its_kind(crd: Document) -> None:
     assert set(names["shortNames"]) == {kind.short} - {names["singular"]}
 
 
-def test_its_columns_show_fields_that_exist_and_end_with_the_age(crd: Document) -> None:
+def test_its_columns_show_fields_that_exist_and_only_a_new_one_follows_the_age(crd: Document) -> None:
     (version,) = crd["spec"]["versions"]
     columns = version["additionalPrinterColumns"]
-    assert [each for each in columns if each["name"] != "Blocked by"][-1] == {
-        "name": "Age",
-        "type": "date",
-        "jsonPath": ".metadata.creationTimestamp",
-    }
+    age = {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"}
+    assert [column["name"] for column in columns[columns.index(age) + 1 :]] in ([], ["Blocked by"])
     types: dict[str, Any] = {path: node["type"] for path, node in walk(root(crd))}
-    for column in columns[:-1]:
+    for column in (column for column in columns if column != age):
         assert types[column["jsonPath"]] == column["type"], column["name"]
 
 

@@ -36,7 +36,7 @@ def test_kubectl_shows_how_far_a_barrier_is_and_what_a_semaphore_has_left(namesp
     namespace.run("a", "koncli barrier arrive extract-complete; koncli semaphore acquire load-concurrency")
     namespace.until_status("barrier/extract-complete", {"arrived": 1})
     assert namespace.rows("barriers", "-l", "pipeline=etl-demo") == [
-        ["NAME", "ARRIVED", "WAITING", "PHASE", "AGE"],
+        ["NAME", "ARRIVED", "WAITING", "PHASE", "AGE", "BLOCKED", "BY"],
         ["extract-complete", "1/5", "0", "Waiting"],
     ]
     namespace.until_status("semaphore/load-concurrency", {"inUse": 0})  # its pod has ended
@@ -64,7 +64,7 @@ def test_every_kind_is_taken_up_and_shown_by_its_short_name_in_its_own_columns(
     namespace("wait", "--for=condition=Ready", f"{kind.plural}.konductor.io/x", "--timeout=30s")
     header, row = namespace("get", f"{kind.short}.konductor.io").splitlines()
     titles = [column.title.upper() for column in STATUSES[kind].columns]
-    assert header.split() == ["NAME", *titles, "AGE"]
+    assert header.split() == ["NAME", *titles, "AGE", *["BLOCKED", "BY"] * (kind in {Kind.BARRIER, Kind.WAITGROUP})]
     assert namespace.get(f"{kind.plural}.konductor.io/x")["status"]["phase"] in row
 
 

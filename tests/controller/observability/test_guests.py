@@ -78,5 +78,6 @@ async def test_only_an_invited_guests_pod_is_told_of_its_long_wait(
 
         async with stage.controller():
             await eventually(lambda: told("team-a"), "the guest's pod has an Event")
-    assert told("team-a")[0].startswith("in namespace etl: @team-a/load has waited for mutex/m")
+    assert told("team-a")[0].startswith("in namespace etl: Cause: hangs has held mutex/m")
+    assert ". @team-a/load has waited for mutex/m" in told("team-a")[0]
     assert told("stranger") == told("etl") == []  # the stranger has waited longer, so its turn came first
