@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from koncli.rerun.jobs import time_ms
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import Failed, Superseded, WaitTimeout
-from konductor_core.pods.annotations import ACQUIRER, JOB_INDEX, SCHEDULING_GATE, SUPERSEDED
+from konductor_core.explain import graph
+from konductor_core.pods.annotations import ACQUIRER, JOB_INDEX, SCHEDULING_GATE
 from konductor_core.values.identity import Kind
 from konductor_core.work.attempts import called, exit_of, is_superseded
 
@@ -85,9 +86,8 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
 
 def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> bool:
     """Tell if `onConflict` has ended a Job: by the controller's report, by its last pods, or by its failure policy."""
-    code = f"{ACQUIRER} exited with code {Superseded.exit_code}"
     if job.failure:
-        return code in job.failure.reason or f"({SUPERSEDED})" in job.failure.reason
+        return graph.is_superseded(job.failure)
     pods = _last_failed_pods(job.pods)
     if any(map(is_superseded, pods)) or re.match(f"Container {ACQUIRER} .* code {Superseded.exit_code} ", job.message):
         return True

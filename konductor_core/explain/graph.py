@@ -6,6 +6,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, cast
 
+from konductor_core.errors import Superseded
 from konductor_core.explain.caps import Cap, cap_of
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.barrier import BarrierStatus
@@ -15,6 +16,7 @@ from konductor_core.models.once import OnceStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
+from konductor_core.pods.annotations import ACQUIRER, SUPERSEDED
 from konductor_core.values.guests import guest_of, holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
@@ -39,6 +41,7 @@ __all__ = [
     "failures",
     "has_failed",
     "is_lock",
+    "is_superseded",
     "outstanding",
     "terms",
     "unmet",
@@ -372,6 +375,13 @@ def aliases(*names: str) -> set[str]:
 def failures(status: Status | None) -> Sequence[Failure]:
     """Return the failed participants of a barrier or a wait group."""
     return status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
+
+
+def is_superseded(failure: Failure) -> bool:
+    """Tell if the `onConflict` of a mutex has ended a participant."""
+    return (
+        f"{ACQUIRER} exited with code {Superseded.exit_code}" in failure.reason or f"({SUPERSEDED})" in failure.reason
+    )
 
 
 def has_failed(status: Status | None) -> bool:

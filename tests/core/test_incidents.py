@@ -65,6 +65,12 @@ RERUN = "koncli rerun --run tonight -n etl"
 
 INCIDENTS = {
     "failed shard": (night(stage("extracted", [EXTRACT], [TRANSFORM], [failure(EXTRACT)])), WAITING, SHARD, RERUN),
+    "superseded run": (
+        night(stage("extracted", [EXTRACT], [TRANSFORM], [replace(failure(EXTRACT), reason="stopped (Superseded)")])),
+        WAITING,
+        "Job extract-29971863, index 2, was superseded, as the onConflict of its mutex asks",
+        "end the Jobs that still wait for it: a newer run has taken over",
+    ),
     "timeout chain": (
         Scene(
             "etl",
