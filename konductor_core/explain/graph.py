@@ -379,9 +379,8 @@ def failures(status: Status | None) -> Sequence[Failure]:
 
 def is_superseded(failure: Failure) -> bool:
     """Tell if the `onConflict` of a mutex has ended a participant."""
-    return (
-        f"{ACQUIRER} exited with code {Superseded.exit_code}" in failure.reason or f"({SUPERSEDED})" in failure.reason
-    )
+    marks = f"{ACQUIRER} exited with code {Superseded.exit_code}", f"({SUPERSEDED})"
+    return any(mark in failure.reason for mark in marks)
 
 
 def has_failed(status: Status | None) -> bool:
