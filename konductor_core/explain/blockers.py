@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from konductor_core.errors import InvalidInput
-from konductor_core.explain.deadlock import Deadlock, Step, find_deadlocks
+from konductor_core.explain.deadlock import PENDING_STATES, Deadlock, Step, find_deadlocks
 from konductor_core.explain.graph import Held, Wait, aliases, failures, outstanding, terms, unmet
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.values.guests import split_guest
@@ -240,14 +240,14 @@ class Blockers:
         for condition in conditions:
             target = condition.object
             failed = self.graphs[gate.namespace].failures_of(target.name) if condition.is_here else []
-            if condition.ref and self._is_closed(condition.ref):
+            if condition.ref and condition.state in PENDING_STATES and self._is_closed(condition.ref):
                 yield Closed(condition.ref)
             elif target.kind == "Job" and failed:
                 yield from (FailedWork(ref, failure.shown, failure) for ref, failure in failed)
             else:
                 yield from self._of_work(target.namespace, target.name) or [self._at("unknown", closed)]
         if not conditions:
-            yield self._at("stopped", closed)
+            yield self._at("unknown" if gate.phase == "Open" else "stopped", closed)
 
 
 def distances(starts: Iterable[Node], edges: Mapping[Node, list[Node]]) -> dict[Node, int]:

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Deadlock", "Reduction", "Step", "find_deadlock", "find_deadlocks", "quota_deadlocks"]
+__all__ = ["PENDING_STATES", "Deadlock", "Reduction", "Step", "find_deadlock", "find_deadlocks", "quota_deadlocks"]
 
 WAITS_CHECKED: Final = 50
 """Limit of the waits for one object that are searched for a deadlock."""
@@ -132,6 +132,10 @@ class Reduction:
         self._ending: set[tuple[ObjectRef, str]] = set()
         self._missing: dict[tuple[ObjectRef, ObjectRef], list[Wait]] = {}
         self._deadlocked = set(self._waits)
+        self._to_serve: list[ObjectRef] = []
+        self._queues_behind: dict[str, list[ObjectRef]] = defaultdict(list)
+        for held in graph.leases():
+            self._queues_behind[self.actor(held)] += [held.ref] * (held.ref in graph.queues)
         while self._reduce():
             pass
 
@@ -149,8 +153,9 @@ class Reduction:
     def _reduce(self) -> bool:
         """Remove the actors that can proceed now; true if there were any."""
         before = len(self._deadlocked)
-        for ref in self.graph.queues:
-            self._serve(ref)
+        self._to_serve = [*self.graph.queues]
+        while self._to_serve:
+            self._serve(self._to_serve.pop())
         for listeners in (*self.graph.listeners.values(), self._holds):
             for wait in listeners:
                 if not self._ends(wait) and not any(self._latch_blockers(wait, wait.ref, set())):
@@ -165,6 +170,7 @@ class Reduction:
         actor = self.actor(wait)
         if all(map(self._ends, self._waits[actor])):
             self._deadlocked.discard(actor)
+            self._to_serve += self._queues_behind.pop(actor, ())
 
     def _serve(self, ref: ObjectRef) -> None:
         """Grant along a queue, up to the first deadlocked waiter that no other may pass."""

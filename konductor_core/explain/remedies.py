@@ -6,6 +6,7 @@ import shlex
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
+from konductor_core.errors import did_you_mean
 from konductor_core.explain.graph import Absent, Wait, is_superseded, unmet
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.base import Model
@@ -174,29 +175,43 @@ def _raising(graph: WaitGraph, waits: Iterable[Wait]) -> Iterator[Remedy]:
 def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     match status := graph.statuses.get(ref):
         case None:
+            if guess := did_you_mean(ref.name, {each.name for each in graph.statuses if each.kind == ref.kind}):
+                yield Remedy(f"correct the name, if you meant {ref.kind.lower()}/{guess}")
             options = (*_SPEC.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
             command = _line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
-            yield Remedy(f"correct the name, apply the manifest of {ref.parent.id}, or create it", command)
+            yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command)
         case SemaphoreStatus() if not status.spec.permits:
             yield Remedy(f"give {ref.parent.id} permits again", _redefining(status, "N"))
         case OnceStatus():
             yield Remedy("run it", f"{_koncli(ref, 'run')} -- COMMAND")
         case BarrierStatus(phase="Waiting") | WaitGroupStatus(phase="Waiting" | "Idle"):
             yield Remedy("see whether all Jobs were created", _kubectl(ref.namespace, "get", "jobs"), "inspect")
-            yield Remedy("start the work that is missing")
+            yield Remedy("start the work that is missing, or correct the name at which it arrives")
             at_it = {wait.root for wait in graph.waiting_for(ref)}
             if isinstance(status, BarrierStatus) and not any(map(Absent(status).has, graph.holders() - at_it)):
                 yield Remedy("arrive for work that is done", _koncli(ref, "arrive", "ID"), "override", EARLY_START)
-        case GateStatus():
-            for condition in unmet(status)[:1] if status.phase != "Open" and not status.override else ():
-                target = condition.object
-                yield Remedy(f"see why {target.id} is not {condition.state}", _describe(target), "inspect")
-            if status.override == "Closed":
-                yield Remedy("let its conditions decide again", _koncli(ref, "auto"))
-            if status.total:
-                yield Remedy("open it without its conditions", _koncli(ref, "open"), "override", EARLY_START)
-            else:
-                yield Remedy("open it, when its waiters may start", _koncli(ref, "open"))
+        case GateStatus() if status.phase != "Open":
+            yield from _of_gate(status)
+
+
+def _of_gate(gate: GateStatus) -> Iterator[Remedy]:
+    conditions = [] if gate.override else unmet(gate)
+    for condition in sorted(conditions, key=lambda each: not each.message.startswith("Failed"))[:1]:
+        target = condition.object
+        if condition.message == "does not exist":
+            yield Remedy(f"create {target.id}, or correct its name in the gate")
+        elif target.kind == "Job" and condition.message.startswith("Failed"):
+            yield Remedy(f"see why {target.id} has failed", _kubectl(target.namespace, "logs", target.id), "logs")
+            command = _line("koncli", "rerun", target.id, "-n", target.namespace)
+            yield Remedy(f"once the cause is fixed, run {target.id} again, and what failed because of it", command)
+        else:
+            yield Remedy(f"see why {target.id} is not {condition.state}", _describe(target), "inspect")
+    if gate.override == "Closed":
+        yield Remedy("let its conditions decide again", _koncli(gate.ref, "auto"))
+    if gate.total:
+        yield Remedy("open it without its conditions", _koncli(gate.ref, "open"), "override", EARLY_START)
+    else:
+        yield Remedy("open it, when its waiters may start", _koncli(gate.ref, "open"))
 
 
 def _redefining(status: SemaphoreStatus, permits: str) -> str:

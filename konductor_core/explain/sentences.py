@@ -312,7 +312,7 @@ def _once(status: OnceStatus) -> str:
 
 def _gate(gate: GateStatus) -> str:
     if gate.override == "Closed":
-        return "it is closed by a manual override"
+        return "it is closed manually"
     if gate.phase == "Open":
         return "it is open" + (", opened manually" if gate.override else "")
     if gate.phase == "Failed":

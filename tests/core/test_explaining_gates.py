@@ -45,19 +45,35 @@ def test_a_gate_names_the_conditions_that_are_not_met_and_follows_those_that_are
         "w has waited for gate/g for 2s: 1 of 5 conditions met",
         "  it needs job/migrate Complete: 0 of 1 completions",
         "  it needs barrier/extract Open: 1 of 2 arrived",
-        "    active here, but not among the arrivals: w (waits for gate/g) and h (holds mutex/m)",
+        "    the missing may include h and w",
         "      w itself waits for gate/g, as said above",
         "  it needs mutex/m of namespace elsewhere Unlocked: held by h",
         "  it needs mutex/m Unlocked: held by h",
         "    h has held mutex/m for 1m; the lease expires in 4m, unless it is renewed",
     ]
-    assert commands(found) == ["koncli gate open g"]
+    assert [each.type for each in found.remedies if each.command == "koncli gate open g -n etl"] == ["override"]
+
+
+@pytest.mark.parametrize(
+    "message, phase, repair",
+    [
+        ("Failed, BackoffLimitExceeded", "Failed", "koncli rerun job/j -n etl"),
+        ("does not exist", "Waiting", "create job/j, or correct its name in the gate"),
+    ],
+)
+def test_a_gate_is_repaired_at_the_job_of_its_condition(message, phase, repair):
+    found = told("w", gate("g", check("Job", "j", "Complete", message), phase=phase))
+    assert next(each.command or each.text for each in found.remedies if each.type == "repair") == repair
 
 
 @pytest.mark.parametrize(
     "shown,sentence,ways_out",
     [
-        ({"phase": "Closed", "override": "Closed"}, "it was closed manually", ["gate auto g", "gate open g"]),
+        (
+            {"phase": "Closed", "override": "Closed"},
+            "it is closed manually",
+            ["gate auto g", "gate open g"],
+        ),
         ({"phase": "Open", "override": "Open"}, "it is open, opened manually", []),
         ({"phase": "Open"}, "it is open", []),
         ({"phase": "Failed", "reason": "job x failed"}, "it has failed: job x failed", ["gate reset g", "gate open g"]),
@@ -74,7 +90,7 @@ def test_a_gate_names_the_conditions_that_are_not_met_and_follows_those_that_are
 def test_the_state_of_a_gate_is_described(shown: dict[str, Any], sentence: str, ways_out: list[str]) -> None:
     found = told("w", gate("g", check("Job", "j", "Complete"), **shown))
     assert lines(found)[0] == f"w has waited for gate/g for 2s: {sentence}"
-    assert commands(found) == [f"koncli {each}" for each in ways_out]
+    assert [each for each in commands(found) if each.startswith("koncli")] == [f"koncli {each}" for each in ways_out]
 
 
 def test_a_gate_that_wants_a_lock_free_whose_holder_waits_for_its_waiter_is_a_deadlock() -> None:
@@ -82,7 +98,7 @@ def test_a_gate_that_wants_a_lock_free_whose_holder_waits_for_its_waiter_is_a_de
     assert found.summary == (
         "deadlock: w waits for gate/g, which needs mutex/m, which h holds; h waits for mutex/n, which w holds"
     )
-    assert "koncli gate open g" in commands(found)
+    assert "koncli mutex force-release m h" in commands(found)
 
 
 def test_a_cycle_is_followed_through_gates_of_gates_to_a_barrier() -> None:

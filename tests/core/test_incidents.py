@@ -140,16 +140,20 @@ INCIDENTS = {
         "kubectl -n etl delete pod slow",
     ),
     "misspelt name": (
-        night(waiters={ObjectRef(Kind.MUTEX, "etl", "tabel"): (waiter(EXTRACT, pod=EXTRACT),)}),
+        night(
+            EXTRACTED,
+            permits(Kind.MUTEX, "table"),
+            waiters={ObjectRef(Kind.MUTEX, "etl", "tabel"): (waiter(EXTRACT, pod=EXTRACT),)},
+        ),
         (EXTRACT, *WAITING),
         "mutex/tabel does not exist yet",
-        "koncli mutex create tabel -n etl",
+        "correct the name, if you meant mutex/table",
     ),
     "Job that was never created": (
         night(stage("extracted", [], [TRANSFORM])),
         WAITING,
         "barrier/extracted/tonight: 0 of 1 have arrived, 1 is missing; no Job or pod is known to bring them",
-        "start the work that is missing",
+        "start the work that is missing, or correct the name at which it arrives",
     ),
     "wait that gave up on slow work": (
         Scene(
