@@ -126,7 +126,12 @@ def _semaphore_fields(status: SemaphoreStatus) -> Fields:
 
 def _lock_terms(status: LeaseStatus | MutexStatus | RWMutexStatus | OnceStatus) -> Fields:
     bypass_ms = status.spec.max_bypass_ms
-    return [("TTL", ttl_text(status)), ("Max bypass", "" if bypass_ms == MAX_BYPASS else limit_text(bypass_ms))]
+    on_conflict = getattr(status.spec, "on_conflict", "Queue")
+    return [
+        ("TTL", ttl_text(status)),
+        ("Max bypass", "" if bypass_ms == MAX_BYPASS else limit_text(bypass_ms)),
+        ("On conflict", "" if on_conflict == "Queue" else on_conflict),
+    ]
 
 
 def _lease_fields(status: LeaseStatus) -> Fields:
