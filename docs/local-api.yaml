@@ -332,6 +332,32 @@ paths:
       responses:
         '200': {description: It is released, content: {application/json: {schema: {$ref: '#/components/schemas/Released'}}}}
         default: {$ref: '#/components/responses/error'}
+  /v1/{kind}/{name}/pause:
+    parameters: [{$ref: '#/components/parameters/permitKind'}, {$ref: '#/components/parameters/name'}]
+    post:
+      summary: Grant nothing for a while
+      description: Holders go on, and waiters keep their order. Of two pauses, the one that ends later counts.
+      operationId: pause
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                for: {$ref: '#/components/schemas/Duration', description: 'The length of the pause; without it, until a resume.'}
+                reason: {type: string, maxLength: 1000, description: Shown in the status and in refusals.}
+      responses:
+        '200': {description: It is paused, content: {application/json: {schema: {$ref: '#/components/schemas/Paused'}}}}
+        default: {$ref: '#/components/responses/error'}
+  /v1/{kind}/{name}/resume:
+    parameters: [{$ref: '#/components/parameters/permitKind'}, {$ref: '#/components/parameters/name'}]
+    post:
+      summary: End a pause
+      operationId: resume
+      responses:
+        '200': {description: It has no pause of its own, content: {application/json: {schema: {$ref: '#/components/schemas/Paused'}}}}
+        default: {$ref: '#/components/responses/error'}
 components:
   parameters:
     name:
@@ -394,6 +420,7 @@ components:
       additionalProperties: false
       properties:
         code: {type: string, description: 'The kind of error, for programs: not-found, timeout, would-block, lease-lost …'}
+        retryAfter: {$ref: '#/components/schemas/Duration', description: The time until a window has room or a pause ends.}
         winner: {type: string, description: The holder that has superseded the request.}
         error: {type: string, description: The error message.}
         hint: {type: string, description: The remedy.}
@@ -519,6 +546,7 @@ components:
           token: {type: integer, description: The fencing token; it grows with every grant.}
           ttl: {$ref: '#/components/schemas/Duration'}
           expiresIn: {$ref: '#/components/schemas/Duration', description: Remaining time unless renewed; absent for a lease without expiry.}
+          slots: {type: array, items: {type: string}, description: 'The names of its permits, if the semaphore has slots.'}
           supersededBy: {type: string, description: The newer holder that has asked for the release of a mutex.}
     HeldLease:
       allOf:
@@ -527,6 +555,23 @@ components:
         required: [state]
         properties:
           state: {enum: [held, lost, released]}
+    Paused:
+      allOf:
+      - $ref: '#/components/schemas/Head'
+      - type: object
+        required: [action]
+        properties:
+          action: {enum: [paused, resumed, unchanged]}
+          pause:
+            type: object
+            description: The pause in force. A resumed key may still have that of its whole object.
+            required: [since]
+            properties:
+              key: {type: string, description: The paused key; absent if the whole object is paused.}
+              reason: {type: string}
+              by: {type: string}
+              since: {type: string, format: date-time}
+              until: {type: string, format: date-time, description: Absent if it lasts until a resume.}
     Released:
       allOf:
       - $ref: '#/components/schemas/Head'

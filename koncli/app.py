@@ -234,10 +234,6 @@ class App:
         document = {**ref.to_dict(), **fields}
         self.out.show(lambda: document, lambda: text, [ref.id])
 
-    def report_defined(self, ref: ObjectRef, defined: Defined) -> None:
-        """Print the result of `create`: created, updated or unchanged."""
-        self.report(ref, f"{ref.id} {defined.action}", {"action": defined.action})
-
     def close(self) -> None:
         """Close the connections."""
         for client in self._clients.values():

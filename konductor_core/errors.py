@@ -121,11 +121,15 @@ class Denied(KonductorError):  # noqa: N818
 class WouldBlock(Denied):
     """An attempt without waiting found no free permits, or waiters ahead of it.
 
-    For a semaphore with a window, `retry_after` is the time in seconds before which no other attempt can succeed.
+    For a window or a pause with an end, `retry_after` is the time in seconds before which no attempt can succeed.
     """
 
     code = "would-block"
     retry_after: float | None = None
+
+    def to_dict(self) -> dict[str, str]:
+        """Return the error as `koncli -o json` prints it on stderr, with its `retryAfter` as a duration."""
+        return super().to_dict() | ({} if self.retry_after is None else {"retryAfter": f"{self.retry_after:.3f}s"})
 
 
 class Impossible(Denied):

@@ -21,6 +21,9 @@
 --@include lib/member_lists
 --@include lib/grace
 --@include pulse_note
+--@include lib/pauses
+--@include lib/slots
+--@include lib/limits
 --@include lib/permits
 --@include lib/leases
 --@include lib/membership
@@ -52,6 +55,8 @@
 --@include permit_define
 --@include permit_delete
 --@include permit_reset
+--@include permit_pause
+--@include permit_resume
 --@include permit_import
 
 --@include lib/once

@@ -5,9 +5,11 @@
 -- KEY: object
 -- ARGV: request holder mode priority ttl pod uid node permits (object permits)* (option value)*
 -- REPLY: code next_change_ms object position waiting in_use permits (token expires_in_ms)*, or for a waiter now_ms
--- REPLY: after now_ms, a try that a window refuses has retry_after_ms
+-- REPLY: after now_ms, a try that a window or a pause refuses has retry_after_ms
 -- REPLY: with a cap, that is -1 for other replies; the permits that the holder's namespace uses and the cap follow
 -- REPLY: a request that is superseded has all of these, and then the winner
+-- REPLY: one for a paused object has an empty winner, and then the pause as it is stored
+-- REPLY: a grant ends with the slots of each object, if any has some
 -- REPLY: a grant has a next_change_ms if its holder may be asked to stop: the time between its looks for that
 -- REPLY: expires_in_ms is -1 for a lease without an end, and -2 for a start, which ends by itself
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
@@ -25,7 +27,7 @@
 --@import keys: MAKES, keys
 --@import leases: add_lease, describe_lease, grant, moment_for
 --@import member_lists: member_name
---@import names: is_parked, namespace_of, request_key
+--@import names: is_parked, lease_key, namespace_of, request_key
 --@import permit_lifecycle: lifecycle
 --@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named
 --@import permits: object_of_key, return_lease
@@ -102,7 +104,7 @@ local function grant_at_once(asked)
   local permits, object = asked.items[1].permits, asked.items[1].object
   if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
     or is_parked(asked.id) or asked.is_cancelled or asked.is_known or asked.hold or object.conflict
-    or is_uninvited(asked.holder) then
+    or object.slots or is_uninvited(asked.holder) then
     return nil
   end
   local moment = moment_for(asked, object)
@@ -273,7 +275,8 @@ local function decide(asked)
   if contested then
     return SUPERSEDED, contested
   end
-  local busy = absent or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
+  local busy = absent or first_item(asked, function(item) return item.object.pause end)
+    or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
     or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
   if busy and asked.mode == 'try' then
     call('HINCRBY', busy.meta, 'refusals', 1)
@@ -354,7 +357,8 @@ local function turn_at(object, holder, permits)
   return math.max(room_at(object, permits + ahead), share_at(object, own, permits + (waiting[own] or 0)))
 end
 
--- Returns the time until the windows of a refused request have room for it, or nil if none lacks room.
+-- Returns the time until the windows of a refused request have room for it and its pauses have ended. Returns nil if
+-- it lacks neither, or a pause has no end.
 local function retry_after(asked)
   local moment = NOW
   for _, item in ipairs(asked.items) do
@@ -362,8 +366,9 @@ local function retry_after(asked)
     if object.window and object.permits > 0 then
       moment = math.max(moment, turn_at(object, asked.holder, item.permits))
     end
+    moment = math.max(moment, object.pause and object.pause.ends or 0)
   end
-  return moment > NOW and until_moment(moment) or nil
+  return moment > NOW and moment < math.huge and until_moment(moment) or nil
 end
 
 local function granted(asked, object)
@@ -372,6 +377,11 @@ local function granted(asked, object)
     reply[2] = item.object.conflict == 'Replace' and STOP_CHECK or reply[2]
     reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
     reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
+  end
+  if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
+    for _, item in ipairs(asked.items) do
+      reply[#reply + 1] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+    end
   end
   return reply
 end
@@ -411,6 +421,10 @@ operation('permit_acquire', GROWS, function()
     reply[9], reply[10], reply[11], reply[12] = -1, 0, 0, winner
   elseif object.cap then
     reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
+  end
+  if object.pause and not winner then
+    reply[9], reply[10], reply[11] = reply[9] or -1, reply[10] or 0, reply[11] or 0
+    reply[12], reply[13] = '', object.pause.stored
   end
   return reply
 end, acquire_shortcut)

@@ -1,6 +1,6 @@
 -- Creates or updates an object that grants permits. Growing wakes waiters; shrinking never revokes a lease.
 -- KEY: object
--- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict
+-- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict slots overrides
 -- REPLY: code next_change_ms epoch owner, or if its kind of leases cannot change, 'keyed' or ''
 -- GUARANTEE: no-op if equal; only its custom resource may change an owned object; a new uid starts a new epoch, which
 -- takes over the living leases.
@@ -18,16 +18,21 @@ local function changes_kind(object, spec)
   return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
 end
 
-local function differs(object, spec)
-  if changes_kind(object, spec) or object.cap and not spec.cap or object.conflict and not spec.conflict then
-    return true
+-- Returns a field of the spec in force, or false.
+local function stored(object, field)
+  if field == 'permits' then
+    return text(object.permits)
   end
-  for field, value in pairs(spec) do
-    if call('HGET', object.meta, field) ~= value then
+  return (field ~= 'slots' or object.slots) and call('HGET', object.meta, field) or false
+end
+
+local function differs(object, spec)
+  for _, field in ipairs({'labels', 'keyttl', 'slots', 'overrides', unpack(lifecycle.fields)}) do
+    if stored(object, field) ~= (spec[field] or false) then
       return true
     end
   end
-  return false
+  return changes_kind(object, spec)
 end
 
 local function write(object, owner, spec, event)

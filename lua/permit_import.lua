@@ -1,8 +1,8 @@
 -- Restores an object that Redis has lost, from its last status: its epoch, each lease for one more ttl, and a
--- completion. Each lease is: holder token permits since ttl pod uid node client hold members. Nothing is granted during
--- `pause`. The state is: done by result pause latest.
+-- completion. Each lease is: holder token permits since ttl pod uid node client hold members slots. The state is: done
+-- by result delay latest paused. No key and no slot is granted during `delay`.
 -- KEY: object
--- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict within epoch created state leases*
+-- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict slots overrides within epoch created state leases*
 -- REPLY: code next_change_ms epoch owner restored
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
 
@@ -14,27 +14,29 @@
 --@import leases: add_lease, moment_after, set_permits
 --@import member_lists: MEMBER, MEMBERS_LIMIT, member_name
 --@import names: lease_key
+--@import pauses: pauses
 --@import permit_lifecycle: lifecycle, object_for
 --@import permits: in_use
 --@import requests: leave_queue
 --@import restore: restore
 --@import retries: recall
 
-local ROW = 11
+local ROW = 12
 
 -- Returns the state to restore. All arguments are checked before the first write.
 local function read_arguments()
   local lost = {
-    spec = lifecycle.read_spec(), within = ARGV[11], epoch = text(whole(12, 'epoch', 0)),
-    created = text(whole(13, 'created', 0)), done = whole(14, 'done', 0), executor = ARGV[15], result = ARGV[16],
-    pause = whole(17, 'pause', 0), latest = ARGV[18], leases = {},
+    spec = lifecycle.read_spec(), within = ARGV[13], epoch = text(whole(14, 'epoch', 0)),
+    created = text(whole(15, 'created', 0)), done = whole(16, 'done', 0), executor = ARGV[17], result = ARGV[18],
+    delay = whole(19, 'delay', 0), latest = ARGV[20], paused = ARGV[21], leases = {},
   }
   lost.spec.owner = ARGV[1]
-  for i = 19, #ARGV, ROW do
+  for i = 22, #ARGV, ROW do
     lost.leases[#lost.leases + 1] = {
       holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
       since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
       node = ARGV[i + 7], client = ARGV[i + 8], hold = whole(i + 9, 'hold', 0, 1) == 1, members = ARGV[i + 10],
+      slots = ARGV[i + 11] ~= '' and ARGV[i + 11],
     }
   end
   return lost
@@ -86,6 +88,9 @@ local function bring_back(object, lease)
   if lease.client ~= '' then
     call('HSET', twin, 'client', lease.client)
   end
+  if lease.slots then
+    call('HSET', twin, 'slots', lease.slots)
+  end
   for _, member in ipairs(lease.left or {}) do
     call('HSET', twin, 'shared', '1', MEMBER .. member, end_of(moment))
   end
@@ -115,9 +120,12 @@ local function revive(object, lost)
   keys.list_restored(object, lost.spec, lost.within)
   lifecycle.write_spec(object, lost.spec)
   call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
-  local pause = math.max(lost.pause, object.keyed and object.window or 0)
-  if pause > 0 then
-    set(object, 'resumes', text(NOW + pause))
+  local delay = math.max(lost.delay, object.keyed and object.window or 0)
+  pauses.begin(object, lost.paused)
+  if delay > 0 and object.slots then
+    pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
+  elseif delay > 0 then
+    set(object, 'resumes', text(NOW + delay))
   end
   if lost.latest ~= '' then
     set(object, 'latest', lost.latest)

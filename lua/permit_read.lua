@@ -2,7 +2,8 @@
 -- KEY: object
 -- ARGV: holders_limit waiters_limit
 -- REPLY: code next_change_ms now_ms in_use holders_total waiters_total fields_count (field value)*
--- REPLY: holders_count (holder expires_ms token permits since ttl pod uid node claim client hold members)*
+-- REPLY: own_pause parents_pause
+-- REPLY: holders_count (holder expires_ms token permits since ttl pod uid node claim client hold members slots)*
 -- REPLY: waiters_count (holder request permits priority since pod followers)*
 -- REPLY: members and followers are names of members, one on each line
 -- REPLY: namespaces_count (namespace in_use waiting)*
@@ -14,6 +15,7 @@
 --@import listeners: append_listeners, listening
 --@import membership: membership
 --@import names: lease_key
+--@import pauses: pauses
 --@import permit_lifecycle: object_for
 --@import permits: in_use
 --@import requests: followers_of, request_of
@@ -33,11 +35,12 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid'))
+      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots'))
     t[5], t[6] = t[12] or t[5], t[13] or t[6]
     t[11] = t[11] and table.concat(membership.list(lease_key(object, rows[i])), '\n')
     append(reply, {rows[i], rows[i + 1]})
-    for field = 1, 11 do
+    t[12] = t[14]
+    for field = 1, 12 do
       reply[#reply + 1] = t[field] or ''
     end
   end
@@ -110,6 +113,7 @@ operation('permit_read', FREES, function()
     object.window and 0 or call('ZCARD', object.leases), call('ZCARD', object.queue), #fields / 2,
   }
   append(reply, fields)
+  append(reply, {pauses.both(object)})
   append_holders(reply, object, object.window and 0 or holders_limit)
   reply[#reply + 1] = #waiters / 7
   append(reply, waiters)

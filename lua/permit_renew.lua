@@ -2,7 +2,7 @@
 -- later. With its token, this also confirms a grant made to a waiter.
 -- KEY: object
 -- ARGV: holder token ttl member?
--- REPLY: code next_change_ms token expires_in_ms permits
+-- REPLY: code next_change_ms token expires_in_ms permits slots?
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
 
 --@import finish: finish
@@ -55,7 +55,7 @@ local function renew(object, holder, token, asked, member)
   if not lease.claimed then
     call('HINCRBY', object.meta, 'renewals', 1)
   end
-  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits},
+  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil},
     lease.claimed and moment >= object.expiry_before
 end
 

@@ -118,6 +118,8 @@ def exec_(app: App, /, **options: Any) -> None:  # noqa: ANN401 - the arguments 
     KONDUCTOR_LEASE_TTL. The name of the object is in KONDUCTOR_LEASE_SEMAPHORE, _LEASE, _MUTEX or _RWMUTEX. A semaphore
     adds KONDUCTOR_LEASE_PERMITS, an RWMutex KONDUCTOR_LEASE_MODE. KONDUCTOR_TOKENS has the token of each object, like
     'mutex/index=1795431284413286 semaphore/gpu=1795431284413287'. With several objects, KONDUCTOR_TOKEN is empty.
+    KONDUCTOR_SLOT has the names of its slots, separated by spaces, and KONDUCTOR_SLOTS those of each semaphore, like
+    'semaphore/dbs=db-a semaphore/gpu=0,1'.
 
     Run the replicas of a service under --lease to have one leader: one replica runs, the others wait. When the leader
     ends or loses the lease, another replica takes over. Let a supervisor restart the one that ended, to wait again.

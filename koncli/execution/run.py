@@ -159,6 +159,9 @@ def variables_of(app: App, leases: Leases) -> dict[str, str]:
             variables["KUBECONFIG"] = os.path.abspath(app.flags.kubeconfig)  # noqa: PTH100 - pathlib is slow to import
     if app.settings.run:
         variables["KONDUCTOR_RUN"] = app.settings.run
+    if named := [lease for lease in leases if lease.slots]:
+        variables["KONDUCTOR_SLOT"] = " ".join(slot for lease in named for slot in lease.slots)
+        variables["KONDUCTOR_SLOTS"] = " ".join(f"{lease.ref}={','.join(lease.slots)}" for lease in named)
     held: dict[str, list[str]] = {}
     for lease in leases:
         key, _, name = lease.ref.partition("/")

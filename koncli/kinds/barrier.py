@@ -19,6 +19,7 @@ from koncli.arguments.parameters import (
 )
 from koncli.output.formats import remind_of_runs
 from koncli.output.progress import Waiting
+from koncli.verbs.defining import define
 from koncli.verbs.failing import add_failing_verbs, on_failure_option
 from koncli.verbs.kind_group import kind_group
 from konductor_core.errors import InvalidInput
@@ -60,12 +61,7 @@ def create(
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
     """Create a barrier, or update it to exactly these values."""
-    defined = (
-        app.client()
-        .barrier(name)
-        .define(expected=expected, quorum=quorum, timeout=timeout, labels=dict(labels), **options)
-    )
-    app.report_defined(app.ref(Kind.BARRIER, name), defined)
+    define(app, Kind.BARRIER, name, expected=expected, quorum=quorum, timeout=timeout, labels=dict(labels), **options)
 
 
 @barrier.command("arrive", example="koncli barrier arrive extract-complete")

@@ -16,6 +16,7 @@ from koncli.arguments.parameters import (
     wait_timeout_option,
 )
 from koncli.output.progress import Waiting
+from koncli.verbs.defining import define
 from koncli.verbs.kind_group import kind_group
 from konductor_core.values.identity import Kind
 
@@ -64,8 +65,7 @@ def create(
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
     """Create a gate, or update it to exactly these conditions. Without conditions it can only be opened manually."""
-    defined = app.client().gate(name).define(conditions, labels=dict(labels), **options)
-    app.report_defined(app.ref(Kind.GATE, name), defined)
+    define(app, Kind.GATE, name, conditions=conditions, labels=dict(labels), **options)
 
 
 @gate.command("open", example="koncli gate open ready-to-load")

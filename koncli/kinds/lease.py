@@ -9,6 +9,7 @@ import click
 from koncli.arguments.parameters import acquire_options, name_argument
 from koncli.verbs import permits as permit_verbs
 from koncli.verbs.kind_group import kind_group
+from koncli.verbs.pauses import add_pauses
 from koncli.verbs.permits import add_create, add_force_release, add_holders, add_release, add_renew
 from konductor_core.values.identity import Kind
 
@@ -38,6 +39,7 @@ add_release(
     example="koncli lease release scheduler-leader",
     text="Release the lease: exit 4 if this holder does not have it, 6 if it had expired.",
 )
+add_pauses(lease, Kind.LEASE, "scheduler-leader")
 add_force_release(lease, Kind.LEASE, example="koncli lease force-release scheduler-leader replica-1")
 add_holders(
     lease,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from koncli.verbs.kind_group import kind_group
+from koncli.verbs.pauses import add_pauses
 from koncli.verbs.permits import add_create, add_force_release, add_lock, add_release, add_renew
 from konductor_core.values.identity import Kind
 
@@ -41,4 +42,5 @@ add_release(
     example="koncli mutex unlock schema-migration",
     text="Unlock the mutex: exit 4 if this holder does not have it, 6 if its lease had expired.",
 )
+add_pauses(mutex, Kind.MUTEX, "schema-migration")
 add_force_release(mutex, Kind.MUTEX, example="koncli mutex force-release schema-migration migrate-1")

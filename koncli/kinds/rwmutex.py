@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from koncli.verbs.kind_group import kind_group
+from koncli.verbs.pauses import add_pauses
 from koncli.verbs.permits import add_create, add_force_release, add_lock, add_release, add_renew
 from konductor_core.values.amounts import MODE_PERMITS
 from konductor_core.values.identity import Kind
@@ -36,4 +37,5 @@ add_release(
     example="koncli rwmutex unlock warehouse",
     text="Release the read or write lock: exit 4 if this holder has none, 6 if its lease had expired.",
 )
+add_pauses(rwmutex, Kind.RWMUTEX, "warehouse")
 add_force_release(rwmutex, Kind.RWMUTEX, example="koncli rwmutex force-release warehouse report-7")

@@ -18,8 +18,11 @@ from koncli.arguments.parameters import (
     object_ttl_option,
 )
 from koncli.verbs import permits as permit_verbs
+from koncli.verbs.defining import define
 from koncli.verbs.kind_group import kind_group
+from koncli.verbs.pauses import add_pauses
 from koncli.verbs.permits import add_force_release, add_holders, add_release, add_renew
+from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -28,9 +31,28 @@ if TYPE_CHECKING:
 semaphore = kind_group(Kind.SEMAPHORE, "Semaphores share a number of permits among holders, each for a limited time.")
 
 
-@semaphore.command("create", example="koncli semaphore create load-concurrency --permits 2 --ttl 30m")
+def _overrides(texts: tuple[str, ...]) -> dict[str, int]:
+    """Return the permits of each key, from the values of --override."""
+    overrides = {}
+    for text in texts:
+        key, _, permits = text.rpartition("=")
+        if not (key and permits.isascii() and permits.isdecimal() and len(permits) < 20):
+            raise InvalidInput(f"--override {quoted(text)} is not KEY=PERMITS: write it like acme=10")
+        if key in overrides:
+            raise InvalidInput(f"--override names the key {quoted(key)} twice: take one out")
+        overrides[key] = int(permits)
+    return overrides
+
+
+@semaphore.command(
+    "create",
+    example="koncli semaphore create load-concurrency --permits 2 --ttl 30m\n"
+    "koncli semaphore create test-dbs --slots db-a,db-b\n"
+    "koncli semaphore create tenants --permits 2 --keyed --override acme=10",
+)
 @name_argument(Kind.SEMAPHORE, new=True)
-@click.option("--permits", type=COUNT_FROM_ZERO, required=True, help="Number of permits; 0 pauses the semaphore.")
+@click.option("--permits", type=COUNT_FROM_ZERO, help="Number of permits; by default that of the slots.")
+@click.option("--slots", multiple=True, metavar="NAME,...", help="Names of the permits, which their holders learn.")
 @object_ttl_option
 @click.option(
     "--policy",
@@ -48,6 +70,7 @@ semaphore = kind_group(Kind.SEMAPHORE, "Semaphores share a number of permits amo
 )
 @click.option("--max-per-namespace", type=COUNT, help="The most permits that one namespace uses.")
 @keying_options
+@click.option("--override", multiple=True, metavar="KEY=PERMITS", help="The permits of one key; may be repeated.")
 @label_option
 @click.pass_obj
 def create(
@@ -55,12 +78,19 @@ def create(
     /,
     *,
     name: str,
+    slots: tuple[str, ...],
+    override: tuple[str, ...],
     labels: tuple[tuple[str, str], ...],
     **options: Any,  # noqa: ANN401 - the other arguments of the library
 ) -> None:
     """Create a semaphore, or update it to exactly these values. Fewer permits revoke no lease."""
-    defined = app.client().semaphore(name).define(labels=dict(labels), **options)
-    app.report_defined(app.ref(Kind.SEMAPHORE, name), defined)
+    if options["permits"] is None and not slots:
+        raise click.UsageError("Missing option '--permits' or '--slots'.", click.get_current_context())
+    options |= {
+        "slots": [slot.strip() for names in slots for slot in names.split(",")],
+        "overrides": _overrides(override),
+    }
+    define(app, Kind.SEMAPHORE, name, labels=dict(labels), **options)
 
 
 @semaphore.command("acquire", example="koncli semaphore acquire load-concurrency --wait --ttl=30m")
@@ -82,6 +112,7 @@ add_release(
     example="koncli semaphore release load-concurrency",
     text="Release permits: exit 4 if this holder has none, 6 if its lease had expired.",
 )
+add_pauses(semaphore, Kind.SEMAPHORE, "load-concurrency")
 add_force_release(semaphore, Kind.SEMAPHORE, example="koncli semaphore force-release load-concurrency worker-7")
 add_holders(
     semaphore,

@@ -20,6 +20,7 @@ from koncli.arguments.parameters import (
 )
 from koncli.output.formats import message, remind_of_runs
 from koncli.output.progress import Waiting
+from koncli.verbs.defining import define
 from koncli.verbs.failing import add_failing_verbs, on_failure_option
 from koncli.verbs.kind_group import kind_group
 from konductor_core.errors import InvalidInput
@@ -59,7 +60,7 @@ def create(app: App, /, *, name: str, ttl: str | None, labels: tuple[tuple[str, 
     ref = app.ref(Kind.WAITGROUP, name)
     if ttl is not None:
         message(f"{ref.id}: --ttl has no effect, it exists until it is deleted")
-    app.report_defined(ref, app.client().waitgroup(name).define(labels=dict(labels), **options))
+    define(app, Kind.WAITGROUP, name, labels=dict(labels), **options)
 
 
 @waitgroup.command("add", example="koncli waitgroup add workers --count 5\nkoncli waitgroup add workers loader-1")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from konductor_core.errors import one_line
 from konductor_core.explain.caps import cap_of
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import about, rfc3339, to_text
@@ -57,6 +58,7 @@ class View:
         pairs = [
             (str(kind), f"{status.namespace}/{status.ref.target}"),
             *self.fields(status),
+            *pause_fields(status),
             ("Owner", status.owner),
             ("Labels", labels_text(status.labels)),
             ("Age", age(status)),
@@ -85,6 +87,17 @@ def until(status: Status, at_ms: int | None) -> str:
         return ""
     left = at_ms - status.now_ms
     return f"{rfc3339(at_ms)} ({'in ' + about(left) if left > 0 else 'passed'})"
+
+
+def pause_fields(status: Status) -> Fields:
+    """Return a field for each pause of an object."""
+    return [
+        (
+            "Paused" if pause.key == status.key else "All keys paused",
+            f"{pause.describe(status.now_ms).removeprefix('paused ')}, by {one_line(pause.by)}",
+        )
+        for pause in getattr(status, "pauses", ())
+    ]
 
 
 def labels_text(labels: Mapping[str, str]) -> str:
@@ -132,9 +145,11 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
     def amount(each: Holder | Waiter) -> list[str]:
         return [each.mode or str(each.permits)] if amounts else []
 
+    slots = ["SLOTS"] if any(lease.slots for lease in status.holders) else []
     holders = [
         [
-            *(each.holder, *amount(each), str(each.token), rfc3339(each.since_ms), expiry_text(status, each)),
+            *(each.holder, *amount(each), *(",".join(each.slots) or "-" for _ in slots)),
+            *(str(each.token), rfc3339(each.since_ms), expiry_text(status, each)),
             *(_of_members(each, name) for name in ("pod", "node", "uid") if out.wide),
         ]
         for each in status.holders
@@ -146,7 +161,11 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
     owner = ["POD", "NODE", "UID"] if out.wide else []
     return [
         *listed(
-            out, ["HOLDER", *amounts, "TOKEN", "SINCE", "EXPIRES", *owner], holders, status.holders_total, "holders"
+            out,
+            ["HOLDER", *amounts, *slots, "TOKEN", "SINCE", "EXPIRES", *owner],
+            holders,
+            status.holders_total,
+            "holders",
         ),
         *listed(out, ["POSITION", "WAITER", *amounts, "PRIORITY", "SINCE"], waiters, status.waiting, "waiters"),
         *_namespace_tables(status, out),
@@ -179,6 +198,8 @@ def detail_of(event: Event) -> str:
 
 def _amount_of(ref: ObjectRef, event: Event) -> str:
     """Return the amount of a grant, for kinds where it may differ."""
+    if event.slots:
+        return f"slots={','.join(event.slots)}"
     if event.permits and ref.kind is Kind.RWMUTEX and event.holder:
         return f"mode={mode_of(event.permits)}"
     return f"permits={event.permits}" if event.permits and ref.kind is Kind.SEMAPHORE else ""

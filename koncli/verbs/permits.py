@@ -27,6 +27,7 @@ from koncli.arguments.parameters import (
 from koncli.output.formats import message
 from koncli.output.permits import grant_shown, release_shown
 from koncli.output.progress import Waiting
+from koncli.verbs.defining import define
 from koncli.verbs.holders import acting, asking
 from konductor_core.errors import InvalidInput, NotFound, quoted
 from konductor_core.values.pod_names import deployment_of
@@ -51,8 +52,7 @@ def add_create(group: Group, kind: Kind, *, example: str, own: Sequence[click.Op
     @click.pass_obj
     def create(app: App, /, name: str, labels: tuple[tuple[str, str], ...], **options: Any) -> None:  # noqa: ANN401 - the other arguments of the library
         """Create the object, or update it to exactly these values."""
-        handle = getattr(app.client(), kind.key)(name)
-        app.report_defined(app.ref(kind, name), handle.define(labels=dict(labels), **options))
+        define(app, kind, name, labels=dict(labels), **options)
 
     create.params[1:1] = own
 

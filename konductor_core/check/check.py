@@ -25,6 +25,7 @@ _CAUSES: Final = (
     latches.undefined,
     holds.endless_holds,
     locks.too_few_permits,
+    locks.never_resumed,
     latches.too_few_arrivals,
     latches.unopened,
     latches.cycles,
@@ -97,6 +98,8 @@ def _surely_finishes(search: Search) -> bool:
     if pipeline.unseen or any(each.hosts and not each.placed for each in pipeline.workloads):
         return False
     if any(getattr(spec, "on_conflict", "Queue") != "Queue" for spec in pipeline.objects.values()):
+        return False
+    if any(step.verb == "pause" for each in pipeline.workloads for step in each.steps):
         return False
     timeouts = [step.timeout_ms for each in pipeline.workloads for step in each.steps if step.blocks]
     timeouts += [each.deadline_ms for each in pipeline.workloads]

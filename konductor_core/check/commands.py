@@ -21,6 +21,8 @@ from konductor_core.values.references import KeySlip, amount_doubt, key_doubt
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from konductor_core.check.steps import Verb
+
 __all__ = ["PROGRAM", "steps_of", "unseen"]
 
 PROGRAM: Final = "koncli"
@@ -44,6 +46,7 @@ _FLAGS: Final = frozenset(
 """Options of koncli without a value."""
 
 _TAKING: Final = frozenset({"acquire", "lock", "rlock"})
+_OWN_STEPS: Final[dict[str, Verb]] = {"release": "release", "unlock": "release", "pause": "pause", "resume": "resume"}
 _OPENING: Final = frozenset({"open", "complete", "add"})
 
 
@@ -222,8 +225,8 @@ def _verb(ref: ObjectRef, verb: str, more: Sequence[str], words: _Words, *, sure
         yield Step("open", {ref: 0}, name, sure)
     elif verb in _OPENING:
         yield Step("open", {ref: 0}, name, sure)
-    elif verb in {"release", "unlock"}:
-        yield Step("release", {ref: 0}, name, sure)
+    elif verb in _OWN_STEPS and not words.get("--for"):  # a pause with an end only delays
+        yield Step(_OWN_STEPS[verb], {ref: 0}, name, sure)
     elif verb in _TAKING and ref.kind in LEASED:
         permits = words.get("--permits") or "1"
         amount = int(permits) if permits.isascii() and permits.isdigit() else 1

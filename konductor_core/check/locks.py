@@ -20,7 +20,14 @@ if TYPE_CHECKING:
     from konductor_core.check.steps import Step
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["cut_short", "held_forever", "held_in_other_orders", "held_while_waiting", "too_few_permits"]
+__all__ = [
+    "cut_short",
+    "held_forever",
+    "held_in_other_orders",
+    "held_while_waiting",
+    "never_resumed",
+    "too_few_permits",
+]
 
 
 def too_few_permits(search: Search) -> Iterator[Finding]:
@@ -36,6 +43,19 @@ def too_few_permits(search: Search) -> Iterator[Finding]:
                 wants = f"{permits} permits" if permits > 1 else "a permit"
                 text = f"{workload.ref.id} asks for {wants} of {workload.name_of(ref)}, which {has}"
                 yield finding(workload.part, (step.word,), text, certain=step.sure)
+
+
+def never_resumed(search: Search) -> Iterator[Finding]:
+    """Find pauses without an end of objects that pods acquire, if no pod resumes them."""
+    workloads = search.pipeline.workloads
+    steps = [(workload, step) for workload in workloads for step in workload.steps if step.verb in {"pause", "resume"}]
+    resumed = {step.ref for _, step in steps if step.verb == "resume"}
+    acquired = (ref for workload in (workloads if steps else ()) for _, _, ref, _ in _acquires(workload))
+    needed = {each for ref in acquired for each in (ref, ref.parent)} - resumed
+    for workload, step in steps:
+        if step.ref in needed:
+            text = f"{workload.ref.id} pauses {workload.name_of(step.ref)}, and no pod resumes it: add --for"
+            yield finding(workload.part, ("pause",), text, certain=False)
 
 
 def _acquires(workload: Workload) -> Iterator[tuple[int, Step, ObjectRef, int]]:

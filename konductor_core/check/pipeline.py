@@ -204,7 +204,7 @@ class Pipeline:
             if spec is not None and spec.keyed and not ref.key and Kind(ref.kind).opens:
                 own = ref._replace(key=step.run)
             if ref.parent in self.objects:
-                self.objects.setdefault(own, spec)
+                self.objects.setdefault(own, spec and spec.of_key(own.key))
             if ref.parent in self.parts:
                 self.parts.setdefault(own, self.parts[ref.parent])
             objects[own] = permits

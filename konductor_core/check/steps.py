@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from konductor_core.pods.coordination import Coordination
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Step", "Steps", "annotated"]
+__all__ = ["Step", "Steps", "Verb", "annotated"]
 
-Verb = Literal["wait", "acquire", "release", "arrive", "open", "define", "refused", "doubted"]
+Verb = Literal["wait", "acquire", "release", "arrive", "open", "define", "pause", "resume", "refused", "doubted"]
 
 
 @dataclass(frozen=True, slots=True)

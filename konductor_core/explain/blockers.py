@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.deadlock import PENDING_STATES, Deadlock, Step, find_deadlocks
-from konductor_core.explain.graph import Held, Wait, aliases, failures, outstanding, terms, unmet
+from konductor_core.explain.graph import Held, Wait, aliases, failures, is_paused, outstanding, terms, unmet
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind, ObjectRef
@@ -184,7 +184,7 @@ class Blockers:
         if status is None or (status.spec.keyed and not ref.key):
             return status is None
         if isinstance(status, PermitStatus) and ref.kind != Kind.ONCE:
-            return sum(lease.permits for lease in status.holders) >= terms(status).permits
+            return is_paused(status) or sum(lease.permits for lease in status.holders) >= terms(status).permits
         return getattr(status, "phase", "") not in {"Open", "Done"}
 
     def _of_object(self, closed: Closed) -> Iterator[Node]:
@@ -194,8 +194,10 @@ class Blockers:
         match status:
             case None:
                 yield self._at("absent", closed)
-            case SemaphoreStatus() if not status.spec.permits or status.spec.window_ms is not None:
-                yield self._at("rate" if status.spec.permits else "paused", closed)
+            case PermitStatus() if is_paused(status):
+                yield self._at("paused", closed)
+            case SemaphoreStatus() if status.spec.window_ms is not None:
+                yield self._at("rate", closed)
             case PermitStatus():
                 leases = graph.held[closed.ref] if closed.at_cap is None else graph.held_in(closed.ref, closed.at_cap)
                 for held in leases:
@@ -275,6 +277,6 @@ def _idle(status: BarrierStatus | WaitGroupStatus) -> RootType:
 def _lacks(graph: WaitGraph, wait: Wait) -> bool:
     """Tell if an object blocks a request. One request may name several, of which some are free."""
     status = graph.statuses.get(wait.ref)
-    if wait.place is None or not isinstance(status, PermitStatus) or graph.is_passed(wait):
+    if wait.place is None or not isinstance(status, PermitStatus) or status.pauses or graph.is_passed(wait):
         return True
     return wait.place.permits + sum(lease.permits for lease in status.holders) > terms(status).permits

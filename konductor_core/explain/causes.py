@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, get_args
 from konductor_core.explain import sentences
 from konductor_core.explain.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
 from konductor_core.explain.deadlock import Deadlock
-from konductor_core.explain.graph import Held, Wait
+from konductor_core.explain.graph import Held, Wait, resumes_by_itself
 from konductor_core.explain.remedies import Remedy, recovery, remedies_of
 from konductor_core.flows.obstacles import Obstacle
 from konductor_core.models.base import Model, count, flag, internal, items, moment
@@ -123,11 +123,12 @@ class Diagnosis:
         remedies = [*remedies_of(graph, root, evidence, behind)]
         remedies += () if root.type == "failed" else recovery(failed, statuses)
         line = _described(graph, root, evidence)
+        is_timed = root.type == "paused" and resumes_by_itself(statuses[0])
         return Cause(
             type=root.type,
             text=line if root.namespace == home else sentences.elsewhere(root.namespace, line),
             object=refs[0].relative_to(home),
-            needs_action=_TYPES.index(root.type) <= _TYPES.index("stopped") or bool(failed),
+            needs_action=(_TYPES.index(root.type) <= _TYPES.index("stopped") and not is_timed) or bool(failed),
             blocks=blocks,
             since_ms=min((node.since_ms for node in behind if isinstance(node, Wait)), default=None),
             deadline_ms=min(

@@ -41,8 +41,10 @@ __all__ = [
     "failures",
     "has_failed",
     "is_lock",
+    "is_paused",
     "is_superseded",
     "outstanding",
+    "resumes_by_itself",
     "terms",
     "unmet",
 ]
@@ -398,6 +400,16 @@ def outstanding(status: Status | None) -> Sequence[Named]:
         case WaitGroupStatus(phase="Waiting"):
             return (*status.members, *(status.missing if status.anonymous else ()))
     return ()
+
+
+def is_paused(status: Status | None) -> bool:
+    """Tell if an object grants nothing on purpose: it has a pause, or no permits."""
+    return isinstance(status, PermitStatus) and (bool(status.pauses) or not terms(status).permits)
+
+
+def resumes_by_itself(status: Status) -> bool:
+    """Tell if a paused object grants again without help."""
+    return isinstance(status, PermitStatus) and bool(status.pause and status.pause.until_ms and terms(status).permits)
 
 
 def terms(status: PermitStatus) -> SemaphoreSpec | LockSpec:

@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.explain.causes import Cause, Diagnosis
 from konductor_core.explain.deadlock import find_deadlocks
-from konductor_core.explain.graph import WaitGraph, failures, has_failed
+from konductor_core.explain.graph import WaitGraph, failures, has_failed, is_paused, resumes_by_itself
 from konductor_core.explain.sentences import by_namespace, deadlocked, elsewhere, named, standing
 from konductor_core.models.base import Model, count, flag, items, moment, text
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import NamespaceUse, PermitStatus
-from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.values.durations import about, rfc3339
 
 if TYPE_CHECKING:
@@ -127,8 +126,8 @@ def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
     match graph.statuses.get(ref):
         case None:
             return True
-        case SemaphoreStatus() as semaphore:
-            return not semaphore.spec.permits
+        case PermitStatus() as status if is_paused(status):
+            return not resumes_by_itself(status)
         case GateStatus() as gate:
             return gate.phase != "Waiting" or not gate.total or gate.unattended
         case status:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import shlex
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
 from konductor_core.errors import did_you_mean
 from konductor_core.explain.graph import Absent, Wait, is_superseded, unmet
-from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, SemaphoreStatus, WaitGroupStatus
+from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.identity import Kind
@@ -39,6 +39,7 @@ _TERMS: Final = {
     "window": "--window",
     "keyTTL": "--key-ttl",
     "maxPerNamespace": "--max-per-namespace",
+    "slots": "--slots",
 }
 """Fields of a semaphore's spec, and their options."""
 
@@ -163,13 +164,15 @@ def _raising(graph: WaitGraph, waits: Iterable[Wait]) -> Iterator[Remedy]:
     """Yield the changes of semaphores that make room for these waits."""
     for wait in waits:
         if isinstance(status := graph.statuses.get(wait.ref), SemaphoreStatus) and wait.place:
-            limit, permits = "permits", status.spec.permits + 1
+            limit, permits, cap = "permits", status.spec.permits + 1, None
             if graph.is_capped(wait):
-                cap = graph.caps[wait.ref].used[wait.namespace] + wait.place.permits
-                status = replace(status, spec=replace(status.spec, max_per_namespace=cap))
                 limit, permits = "maxPerNamespace", status.spec.permits
-            text = f"raise {limit} of {wait.ref.parent.id}"
-            yield Remedy(text, _redefining(status, str(permits)), "override", "more holders use the resource at once")
+                cap = graph.caps[wait.ref].used[wait.namespace] + wait.place.permits
+            if status.spec.slots and permits > len(status.spec.slots):
+                yield Remedy(f"add a slot to {wait.ref.id}")
+                continue
+            command, risk = _redefining(graph, status, str(permits), cap), "more holders use the resource at once"
+            yield Remedy(f"raise {limit} of {wait.ref.parent.id}", command, "override", risk)
 
 
 def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
@@ -180,8 +183,12 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
             options = (*_SPEC.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
             command = _line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
             yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command)
+        case PermitStatus() if status.pauses:
+            for pause in status.pauses:
+                command = _koncli(ref._replace(key=pause.key), "resume")
+                yield Remedy(f"once the reason is gone, end the pause that {pause.by} has begun", command)
         case SemaphoreStatus() if not status.spec.permits:
-            yield Remedy(f"give {ref.parent.id} permits again", _redefining(status, "N"))
+            yield Remedy(f"give {ref.parent.id} permits again", _redefining(graph, status, "N"))
         case OnceStatus():
             yield Remedy("run it", f"{_koncli(ref, 'run')} -- COMMAND")
         case BarrierStatus(phase="Waiting") | WaitGroupStatus(phase="Waiting" | "Idle"):
@@ -214,13 +221,19 @@ def _of_gate(gate: GateStatus) -> Iterator[Remedy]:
         yield Remedy("open it, when its waiters may start", _koncli(gate.ref, "open"))
 
 
-def _redefining(status: SemaphoreStatus, permits: str) -> str:
-    """Return the command that changes only a semaphore's permits, in its custom resource if it has one."""
+def _redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: int | None = None) -> str:
+    """Return the command that changes only a semaphore's permits and cap, in its custom resource if it has one."""
     if status.owner != "cli":
         return _kubectl(status.namespace, "edit", "semaphores.konductor.io", status.name)
-    shown = status.spec.to_dict()
+    parent = graph.statuses.get(status.ref.parent)
+    spec = parent.spec if isinstance(parent, SemaphoreStatus) else status.spec
+    overrides = {override.key: str(override.permits) for override in spec.overrides}
+    if status.key in overrides:
+        overrides[status.key], permits = permits, str(spec.permits)
+    shown = spec.to_dict() | {"slots": ",".join(spec.slots)} | ({"maxPerNamespace": cap} if cap else {})
     words = [word for name, option in _TERMS.items() if shown.get(name) for word in (option, str(shown[name]))]
-    words += ["--keyed"] if status.spec.keyed else []
+    words += ["--keyed"] if spec.keyed else []
+    words += [word for key, number in overrides.items() for word in ("--override", f"{key}={number}")]
     words += [word for key, value in status.labels.items() for word in ("-l", f"{key}={value}")]
     return _line("koncli", "semaphore", "create", status.name, "--permits", permits, *words, "-n", status.namespace)
 

@@ -64,8 +64,10 @@ def _are(number: int) -> str:
     return "is" if number == 1 else "are"
 
 
-def amount(kind: str, permits: int, mode: str) -> str:
-    """Describe an amount: permits, or to read or write; empty for kinds with one permit."""
+def amount(kind: str, permits: int, mode: str, slots: Sequence[str] = ()) -> str:
+    """Describe an amount: permits, slots, or to read or write; empty for kinds with one permit."""
+    if slots:
+        return f"{'slots' if slots[1:] else 'slot'} {named(slots)}"
     if is_lock(kind):
         return ""
     return f"to {mode}" if kind == Kind.RWMUTEX else counted(permits, "permit")
@@ -113,7 +115,9 @@ def _asking(graph: WaitGraph, wait: Wait) -> str:
         return ""
     wants = amount(wait.ref.kind, place.permits, place.mode)
     facts = [f"it wants {wants}"] if wants else []
-    if isinstance(status, SemaphoreStatus) and status.spec.permits and status.spec.window_ms is not None:
+    if status.pause:
+        facts.append(f"the {wait.ref.kind.lower()} is {status.pause.describe(graph.now_ms)}")
+    elif isinstance(status, SemaphoreStatus) and status.spec.permits and status.spec.window_ms is not None:
         facts = [f"{facts[0]}; {_starts(status)}"]
     elif isinstance(status, SemaphoreStatus) and status.spec.permits:
         facts = [f"{facts[0]}, {status.available} of {status.spec.permits} {_are(status.available)} free"]
@@ -171,7 +175,7 @@ def ahead(graph: WaitGraph, wait: Wait, priority: int = 0) -> str:
 def holding(graph: WaitGraph, held: Held) -> str:
     """Describe a lease: holder, amount, object, start and end."""
     lease = held.lease
-    share = amount(held.ref.kind, lease.permits, lease.mode)
+    share = amount(held.ref.kind, lease.permits, lease.mode, lease.slots)
     what = f"{share} of {held.ref.id}" if held.ref.kind == Kind.SEMAPHORE else f"{held.ref.id} {share}".rstrip()
     where = f" (pod {lease.pod}{of_guest(lease)})" if lease.pod and not held.holder.startswith(held.actor) else ""
     if held.pods:
@@ -247,6 +251,8 @@ def standing(graph: WaitGraph, ref: ObjectRef) -> str:
             return _waitgroup(status) + _failed(status)
         case OnceStatus():
             return _once(status)
+        case PermitStatus() if status.pause:
+            return f"it is {status.pause.describe(graph.now_ms)}"
         case SemaphoreStatus():
             free = f"{status.in_use} of {counted(status.spec.permits, 'permit')} in use"
             if status.spec.window_ms is not None:

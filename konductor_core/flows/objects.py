@@ -16,7 +16,7 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.identity import Kind
-from konductor_core.values.names import check_name, unescaped
+from konductor_core.values.names import check_name, join_key, unescaped
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
@@ -93,7 +93,9 @@ def arguments(spec: Spec) -> tuple[str | int, ...]:
         case models.SemaphoreSpec() | models.LockSpec():
             window_ms, cap = (getattr(spec, name, None) or 0 for name in ("window_ms", "max_per_namespace"))
             conflict = getattr(spec, "on_conflict", "Queue").removeprefix("Queue")
-            return (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms, cap, conflict)
+            terms = (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms, cap, conflict)
+            overrides = (f" {join_key('', part.key)[1:]}={part.permits}" for part in getattr(spec, "overrides", ()))
+            return (*terms, " ".join(getattr(spec, "slots", ())), "".join(overrides))
         case models.BarrierSpec():
             return (spec.expected, spec.quorum or 0, spec.timeout_ms or 0, int(spec.cyclic), key_ttl_ms, on_failure)
         case models.GateSpec():
@@ -206,6 +208,7 @@ def _event(entry: str, fields: dict[str, str]) -> Event:
         permits=int(fields["permits"]) if fields.get("permits") else None,
         key=unescaped(fields["key"]) if fields.get("key") else None,
         detail=fields.get("detail") or None,
+        slots=tuple(fields.get("slots", "").split()),
     )
 
 

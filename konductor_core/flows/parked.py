@@ -84,7 +84,7 @@ def ask(request: AcquireRequest) -> Flow[str]:
     answer = yield request.call("wait")
     code = str(answer.reply[0])
     if code != Code.GRANTED and code not in PATIENT:
-        raise refusal(request, Reply(*answer.reply[:12]))
+        raise refusal(request, Reply(*answer.reply[:13]))
     return code
 
 

@@ -111,7 +111,7 @@ class Hold:
 
     __slots__ = (
         *("confirmation", "deadline", "holder", "is_start", "keys", "permits", "process", "reason", "token"),
-        *("failure", "is_claim", "may_be_replaced", "member", "pending_until", "ttl_ms"),
+        *("failure", "is_claim", "may_be_replaced", "member", "pending_until", "slots", "ttl_ms"),
     )
 
     def __init__(self, keys: ObjectKeys, holder: str, permits: int, token: int, left_ms: int, *, since: float) -> None:
@@ -131,6 +131,7 @@ class Hold:
         self.confirmation: Any = None
         self.member: str | None = None
         self.may_be_replaced = False
+        self.slots: tuple[str, ...] = ()
 
     def take_confirmation(self) -> Any:  # noqa: ANN401 - the driver's
         """Return the renewal that was sent and not answered, or None if another thread has taken it."""
@@ -193,7 +194,7 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[Hold] | Re
                     f"{hold.keys.id} has a ttl of {hold.ttl_ms}ms, which passes before a waiter knows of its grant",
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
-    return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 12])._replace(sent=answer.sent)
+    return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 13])._replace(sent=answer.sent)
 
 
 def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
@@ -202,13 +203,17 @@ def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
             f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
             hint="check the replicas, or lower KONDUCTOR_MIN_REPLICAS",
         )
-    grants, sent, holder = iter(answer.reply[7:]), answer.sent, request.holder
+    end = 7 + 2 * len(request.objects)
+    grants, sent, holder = iter(answer.reply[7:end]), answer.sent, request.holder
     holds = [
         Hold(each, holder, permits, int(token), left_ms, since=sent)
         for each, permits, token, left_ms in zip(request.objects, request.permits, grants, grants, strict=True)
     ]
     for hold in holds:
         hold.member, hold.may_be_replaced = request.member, answer.reply[1] > 0 and hold.keys.kind is Kind.MUTEX
+    if len(answer.reply) > end:
+        for hold, slots in zip(holds, answer.reply[end:], strict=True):
+            hold.slots = tuple(slots.split())
     return holds
 
 
@@ -352,13 +357,15 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
     Raises `LeaseLost` if the holder does not hold it, `NotFound`, `Unavailable` (at the latest after `seconds`).
     """
     answer = yield Receive(sent, seconds) if sent else _renewal(keys, holder, token, ttl_ms, seconds, member=member)
-    code, _, current, left, permits = answer.reply
+    code, _, current, left, permits, *slots = answer.reply
     if code == Code.ABSENT:
         raise absent(keys)
     if code != Code.RENEWED:
         raise LeaseLost(f"{keys.id} is not held by {holder}: it never was, has ended or was given to another")
     hold = Hold(keys, holder, permits, int(current), left, since=answer.sent)
     hold.member = member
+    if slots:
+        hold.slots = tuple(slots[0].split())
     return hold
 
 

@@ -59,8 +59,8 @@ def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
         return superseded(name, request.holder, reply.winner)
     if reply.code == Code.CANCELLED:
         return Denied(f"the request for {name} was cancelled")
-    if reply.permits == 0:
-        held = f"paused (0 permits), {reply.waiting} waiting"
+    if reply.paused:
+        held = f"{reply.paused}, {reply.waiting} waiting"
     error = WouldBlock(f"{name} would block: {held}", hint="wait with a timeout above 0")
     if reply.retry_after_ms >= 0:
         error.retry_after = reply.retry_after_ms / 1000

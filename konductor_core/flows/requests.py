@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput, NotFound, WaitTimeout
@@ -133,20 +134,32 @@ class Reply(NamedTuple):
     now_ms: str = ""
     """The server's time of a reply to a waiter."""
     retry_after_ms: int = -1
-    """Of a refused try: the time until enough starts have left the windows of its objects; -1 without a window."""
+    """Of a refused try: the time until its windows have room and its pauses have ended; -1 if that is not known."""
     share: int = 0
     cap: int = 0
     """The permits that the holder's namespace uses, and the object's `maxPerNamespace`; 0 if it has none."""
     winner: str = ""
     """The holder that has superseded the request."""
+    pause: str = ""
+    """The pause of the object, as it is stored."""
     sent: float = 0.0
     """The moment of the boot clock just before the request was sent."""
 
     def describe(self) -> str:
         """Return the progress of a queued request."""
-        if self.permits == 0:
-            return f"{self.object} is paused (0 permits), position {self.position} in the queue"
+        if self.paused:
+            return f"{self.object} is {self.paused}, position {self.position} in the queue"
         return f"position {self.position} in the queue, {self.usage}"
+
+    @property
+    def paused(self) -> str:
+        """The words for an object that grants nothing at present; empty for any other."""
+        if self.pause:
+            from konductor_core.models.pauses import Pause  # slow to import
+
+            with suppress(ValueError):  # users may write anything in their namespace
+                return Pause.parse(self.pause).describe(int(self.now_ms))
+        return "paused (0 permits)" if self.permits == 0 else ""
 
     @property
     def usage(self) -> str:

@@ -13,7 +13,7 @@ from konductor_core.storage.reply_codes import Code
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from konductor_core.models import Check, GateVerdict, Spec
+    from konductor_core.models import Check, GateVerdict, Pause, Spec
     from konductor_core.storage.keys import ObjectKeys
 
 __all__ = [
@@ -47,6 +47,7 @@ class RecoveredLease:
     client: str = ""
     is_hold: bool = False
     members: tuple[str, ...] = ()
+    slots: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,9 +62,10 @@ class RecoveredPermits:
     executor: str = ""
     result: str = ""
     pause_ms: int = 0
-    """The time for which keys of the object grant nothing, because leases of some are lost."""
+    """The time for which no key and no slot is granted, because leases of some are lost."""
     newest: str = ""
     """The newest request of a mutex with `onConflict`."""
+    pause: Pause | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,7 +131,7 @@ def restore(
     Each lease gets its full TTL from now. Leases that were released since are left out. Keys are restored before their
     object, with its epoch as `within`.
     """
-    head = (owner, compact(dict(labels)), *arguments(spec), within, state.epoch, state.created_ms)
+    head = (owner, compact(dict(labels)), *arguments(spec.of_key(keys.key)), within, state.epoch, state.created_ms)
     if isinstance(state, RecoveredPermits):
         answer = yield from finish(Call(PERMITS, keys.meta, (*head, *_leases(state))))
     elif isinstance(state, RecoveredWaitGroup):
@@ -143,9 +145,10 @@ def restore(
 
 def _leases(state: RecoveredPermits) -> list[str | int]:
     row: list[str | int] = [state.done_ms, state.executor, state.result, state.pause_ms, state.newest]
+    row.append(state.pause.stored if state.pause else "")
     for each in state.leases:
         row += (each.holder, each.token, each.permits, each.since_ms, each.ttl_ms, each.pod, each.uid, each.node)
-        row += (each.client, int(each.is_hold), "\n".join(each.members))
+        row += (each.client, int(each.is_hold), "\n".join(each.members), " ".join(each.slots))
     return row
 
 

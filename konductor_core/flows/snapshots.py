@@ -27,6 +27,8 @@ from konductor_core.models import (
     Listener,
     Member,
     NamespaceUse,
+    Override,
+    Pause,
     SemaphoreSpec,
     Waiter,
     WaitGroupSpec,
@@ -158,11 +160,13 @@ def read_permits(keys: ObjectKeys, holders: int = HOLDERS_SHOWN, waiters: int = 
 
 def _permits(keys: ObjectKeys, reply: list[Any]) -> PermitStatus:
     reader, head, shared, meta = _head(reply, keys, 6)
+    own_pause, parents_pause = reader.take(2)
     return cast("type[PermitStatus]", STATUSES[keys.kind])(
         spec=_permit_spec(keys.kind, meta),
         holders_total=int(head[4]),
         waiting=int(head[5]),
-        holders=tuple(_holder(keys, row, meta) for row in reader.rows(13)),
+        pauses=Pause.in_force(own_pause, parents_pause, keys.key),
+        holders=tuple(_holder(keys, row, meta) for row in reader.rows(14)),
         waiters=tuple(waiter_of(keys, position, row) for position, row in enumerate(reader.rows(7), 1)),
         namespaces=tuple(NamespaceUse(namespace=row[0], in_use=row[1], waiting=row[2]) for row in reader.rows(3)),
         counters=_counters_of(meta, _PERMIT_COUNTERS),
@@ -189,8 +193,11 @@ def _permit_spec(kind: Kind, meta: dict[str, str]) -> Spec:
             {"on_conflict": meta.get("conflict", "Queue")} if kind is Kind.MUTEX else {}
         )
         return cast("type[LockSpec]", SPECS[kind])(ttl_ms, max_bypass_ms=int(meta["bypass"]), **own)
+    overrides = (word.rpartition("=") for word in meta.get("overrides", "").split() if meta.get("keyttl"))
     return SemaphoreSpec(
-        permits=int(meta["permits"]),
+        permits=int(meta.get("limit", meta["permits"])),
+        slots=tuple(meta.get("slots", "").split()),
+        overrides=tuple(Override(unescaped(key), int(permits)) for key, _, permits in overrides),
         ttl_ms=ttl_ms,
         policy=cast("Any", meta["policy"]),
         max_bypass_ms=int(meta["bypass"]),
@@ -230,7 +237,7 @@ def _members(names: str) -> tuple[LeaseMember, ...]:
 
 
 def _holder(keys: ObjectKeys, row: list[Any], meta: dict[str, str]) -> Holder:
-    holder, expires, token, permits, since, ttl, place, uid, node, claim, client, hold, members = row
+    holder, expires, token, permits, since, ttl, place, uid, node, claim, client, hold, members, slots = row
     newest = Newest.parse(meta.get("latest") if meta.get("conflict") == "Replace" else "")
     pod, within = split_place(place)
     amount = int(permits or 1)
@@ -238,6 +245,7 @@ def _holder(keys: ObjectKeys, row: list[Any], meta: dict[str, str]) -> Holder:
         holder=holder,
         mode=mode_of(amount) if keys.kind is Kind.RWMUTEX else "",
         permits=amount,
+        slots=tuple(slots.split()),
         token=int(token or 0),
         since_ms=int(since or 0),
         expires_ms=None if expires == "inf" else int(float(expires)),

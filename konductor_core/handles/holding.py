@@ -70,8 +70,13 @@ class Holding:
         return self._hold.permits
 
     @property
+    def slots(self) -> tuple[str, ...]:
+        """The names of its permits, if the semaphore has slots."""
+        return self._hold.slots
+
+    @property
     def token(self) -> int:
-        """The fencing token. If the object has one holder at a time, the storage can refuse smaller ones."""
+        """The fencing token. The storage of a slot, or of an object with one holder, can refuse smaller ones."""
         return self._hold.token
 
     @property

@@ -19,10 +19,11 @@ if TYPE_CHECKING:
     from konductor_core.models.mutex import MutexPhase, MutexSpec, MutexStatus, OnConflict
     from konductor_core.models.objects import Event, Listener, Status
     from konductor_core.models.once import OncePhase, OnceSpec, OnceStatus
+    from konductor_core.models.pauses import Pause
     from konductor_core.models.permits import Holder, LeaseMember, LockSpec, NamespaceUse, PermitStatus, Policy, Waiter
     from konductor_core.models.registry import SPECS, STATUSES
     from konductor_core.models.rwmutex import RWMutexPhase, RWMutexSpec, RWMutexStatus
-    from konductor_core.models.semaphore import SemaphorePhase, SemaphoreSpec, SemaphoreStatus
+    from konductor_core.models.semaphore import Override, SemaphorePhase, SemaphoreSpec, SemaphoreStatus
     from konductor_core.models.waitgroup import Member, WaitGroupPhase, WaitGroupSpec, WaitGroupStatus
 
 __all__ = [
@@ -59,6 +60,8 @@ __all__ = [
     "OncePhase",
     "OnceSpec",
     "OnceStatus",
+    "Override",
+    "Pause",
     "PermitStatus",
     "Policy",
     "RWMutexPhase",
@@ -109,6 +112,8 @@ _WHERE: Final = {
     "OncePhase": "once",
     "OnceSpec": "once",
     "OnceStatus": "once",
+    "Override": "semaphore",
+    "Pause": "pauses",
     "PermitStatus": "permits",
     "Policy": "permits",
     "RWMutexPhase": "rwmutex",

@@ -27,6 +27,7 @@ from konductor_core.values.durations import (
     to_text,
 )
 from konductor_core.values.names import COUNT_MAX, check_count, check_name, check_namespace
+from konductor_core.values.slots import check_slots
 
 if TYPE_CHECKING:
     from dataclasses import Field
@@ -56,6 +57,7 @@ __all__ = [
     "nested_spec",
     "parts",
     "shape_of",
+    "slot_names",
     "text",
 ]
 
@@ -71,6 +73,7 @@ Form = Literal[
     "map",
     "list",
     "parts",
+    "slots",
     "spec",
     "internal",
 ]
@@ -83,7 +86,7 @@ class Shape:
 
     `name` is the JSON name where it isn't the field's own in camelCase. `of` is the model of a list's items, and
     `maximum` how many there may be. With `sparse`, what is empty or false is left out of the JSON, and so is the
-    default. An `endless` duration may be `forever`.
+    default. An `endless` duration may be `forever`. No two parts have the same value in the field `unique`.
     """
 
     form: Form
@@ -96,6 +99,7 @@ class Shape:
     of: type[Model] | None = None
     sparse: bool = False
     endless: bool = False
+    unique: str = ""
 
     def metadata(self) -> dict[str, Shape]:
         """Return the `metadata=` of the field."""
@@ -155,9 +159,14 @@ def items(description: str, of: type[Model], *, sparse: bool = False) -> dict[st
     return Shape(form="list", description=description, of=of, sparse=sparse).metadata()
 
 
-def parts(description: str, of: type[Checked], most: int) -> dict[str, Shape]:
+def parts(description: str, of: type[Checked], most: int, *, unique: str = "") -> dict[str, Shape]:
     """Describe a tuple of up to `most` parts of a spec, each of which is checked like the spec itself."""
-    return Shape(form="parts", description=description, of=of, maximum=most, sparse=True).metadata()
+    return Shape(form="parts", description=description, of=of, maximum=most, sparse=True, unique=unique).metadata()
+
+
+def slot_names(description: str) -> dict[str, Shape]:
+    """Describe a tuple of the names of slots."""
+    return Shape(form="slots", description=description, sparse=True).metadata()
 
 
 def mapping(description: str) -> dict[str, Shape]:
@@ -225,6 +234,8 @@ def _shown(value: Any, shape: Shape) -> Any:  # noqa: ANN401 - any field's value
             return [item.to_dict() for item in value]
         case "map":
             return dict(value)
+        case "slots":
+            return list(value)
         case _:
             return value
 
@@ -335,6 +346,10 @@ class Spec(Checked):
         if self.keyed and self.key_ttl_ms is None:
             object.__setattr__(self, "key_ttl_ms", OPENING_KEY_TTL if self.kind.opens else KEY_TTL)
 
+    def of_key(self, key: str) -> Self:  # noqa: ARG002 - a semaphore has overrides
+        """Return the spec that a key has."""
+        return self
+
 
 # ------------------------------------------------------------------- values of manifests
 
@@ -350,6 +365,8 @@ def _wanted(shape: Shape) -> str:
             return f"give it one of {', '.join(shape.choices)}"
         case "name":
             return "give it the name of an object"
+        case "string":
+            return "give it a text"
         case _:
             return f"give it a whole number from {shape.minimum} to {shape.maximum}"
 
@@ -367,7 +384,7 @@ def _read(value: object, shape: Shape, what: str) -> Any:  # noqa: ANN401 - any 
     if shape.form == "parts":
         return _read_parts(value, shape, what)
     _check(value, shape, what)
-    return value
+    return tuple(cast("list[str]", value)) if shape.form == "slots" else value
 
 
 def _read_parts(value: object, shape: Shape, what: str) -> tuple[Checked, ...]:
@@ -391,10 +408,20 @@ def _check(value: Any, shape: Shape, what: str) -> None:  # noqa: ANN401 - any f
         case "name" | "namespace":
             _NAMES[shape.form](value, what)
         case "parts":
-            if len(value) > (shape.maximum or 0):
-                raise InvalidInput(f"{what} has {len(value)} items: use at most {shape.maximum}")
+            _check_parts(value, shape, what)
+        case "slots":
+            check_slots(value, what)
         case "duration":
             _check_duration(value, shape, what)
+
+
+def _check_parts(given: tuple[Checked, ...], shape: Shape, what: str) -> None:
+    if len(given) > (shape.maximum or 0):
+        raise InvalidInput(f"{what} has {len(given)} items: use at most {shape.maximum}")
+    values = [getattr(part, shape.unique) for part in given if shape.unique]
+    for value in values:
+        if values.count(value) > 1:
+            raise InvalidInput(f"{what}: {shape.unique} {quoted(value)} is listed twice: take one out")
 
 
 def _check_duration(value: object, shape: Shape, what: str) -> None:

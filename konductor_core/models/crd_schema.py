@@ -18,6 +18,7 @@ from konductor_core.models.semaphore import SemaphorePhase
 from konductor_core.values.durations import FOREVER, MAX_MS, to_text
 from konductor_core.values.identity import GROUP, VERSION, Kind
 from konductor_core.values.names import LABEL_MAX, LABEL_PATTERN, NAME_MAX, NAME_PATTERN
+from konductor_core.values.slots import SLOT_MAX, SLOT_PATTERN, SLOTS_MAX
 
 if TYPE_CHECKING:
     from dataclasses import Field
@@ -91,7 +92,7 @@ def _schema(spec: type[Spec], status: type[Status]) -> dict[str, Any]:
     return {
         "type": "object",
         "description": spec.about,
-        **({"required": ["spec"]} if "required" in _spec(spec) else {}),
+        **({"required": ["spec"]} if "required" in _spec(spec) or spec.kind is Kind.SEMAPHORE else {}),
         "properties": {
             "apiVersion": {"type": "string"},
             "kind": {"type": "string"},
@@ -164,7 +165,7 @@ def _status(status: type[Status]) -> dict[str, Any]:
             "items": {"type": "object", "properties": dict(properties)},
         },
         "keysTotal": _shown("integer", "The number of keys that are not forgotten yet."),
-        "keysBusy": _shown("integer", "The number of keys that are held or waited for."),
+        "keysBusy": _shown("integer", "The number of keys that are held, waited for or paused."),
         "longestTTL": _shown("string", "The longest TTL that a lease of any key has had."),
         "observedGeneration": {
             "type": "integer",
@@ -224,6 +225,8 @@ def _property(shape: Shape) -> dict[str, Any]:
         case "parts":
             part = _checked(cast("type[Checked]", shape.of))
             schema |= {"type": "array", "maxItems": shape.maximum, "x-kubernetes-list-type": "atomic", "items": part}
+            if shape.unique:
+                schema |= {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": [shape.unique]}
         case _:
             schema |= _PLAIN.get(shape.form, {"type": "string", "maxLength": TEXT_LENGTH})
     return schema
@@ -235,6 +238,12 @@ _PLAIN: Final[dict[str, dict[str, Any]]] = {
     "time": {"type": "string", "format": "date-time"},
     "name": {"type": "string", "pattern": f"^{NAME_PATTERN}$", "maxLength": NAME_MAX},
     "namespace": {"type": "string", "pattern": f"^{LABEL_PATTERN}$", "maxLength": LABEL_MAX},
+    "slots": {
+        "type": "array",
+        "maxItems": SLOTS_MAX,
+        "x-kubernetes-list-type": "set",
+        "items": {"type": "string", "pattern": f"^{SLOT_PATTERN}$", "maxLength": SLOT_MAX},
+    },
     "map": {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}},
 }
 """Schemas of the forms that need no bounds."""
@@ -299,11 +308,11 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
     Kind.BARRIER: {"progress": _shown("string", "Arrivals and expected arrivals, such as 3/5."), **_FAILED},
     Kind.WAITGROUP: _FAILED,
     Kind.SEMAPHORE: {
-        "phase": _phase(SemaphorePhase, "Paused without permits, Full when all are in use, else Ready."),
+        "phase": _phase(SemaphorePhase, "Paused in a pause or without permits, Full when all are in use, else Ready."),
         "available": _shown("integer", "The number of free permits."),
     },
     Kind.LEASE: {
-        "phase": _phase(LeasePhase, "Held while it has a holder, else Available."),
+        "phase": _phase(LeasePhase, "Held while it has a holder, else Paused or Available."),
         **_HELD,
         "expires": {
             "type": "string",
@@ -311,9 +320,9 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
             "description": "The earliest expiry of the lease; absent if it never expires.",
         },
     },
-    Kind.MUTEX: {"phase": _phase(MutexPhase, "Locked while it has a holder, else Unlocked."), **_HELD},
+    Kind.MUTEX: {"phase": _phase(MutexPhase, "Locked while it has a holder, else Paused or Unlocked."), **_HELD},
     Kind.RWMUTEX: {
-        "phase": _phase(RWMutexPhase, "WriteLocked with a writer, ReadLocked with readers."),
+        "phase": _phase(RWMutexPhase, "WriteLocked with a writer, ReadLocked with readers, else Paused or Unlocked."),
         "writer": _shown("string", "The writer; absent if there is none."),
         "readers": _shown("integer", "The number of readers."),
     },

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 __all__ = ["LeasePhase", "LeaseSpec", "LeaseStatus"]
 
-LeasePhase = Literal["Available", "Held"]
+LeasePhase = Literal["Available", "Held", "Paused"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,8 +52,8 @@ class LeaseStatus(PermitStatus):
 
     @property
     def phase(self) -> LeasePhase:
-        """Held while it has a holder, else Available."""
-        return "Held" if self.holders_total else "Available"
+        """Held while it has a holder, else Paused or Available."""
+        return "Held" if self.holders_total else "Paused" if self.pauses else "Available"
 
     def _summary(self) -> dict[str, Any]:
         summary: dict[str, Any] = {"phase": self.phase}

@@ -11,7 +11,7 @@ from konductor_core.values.identity import Kind
 
 __all__ = ["MutexPhase", "MutexSpec", "MutexStatus", "OnConflict"]
 
-MutexPhase = Literal["Unlocked", "Locked"]
+MutexPhase = Literal["Unlocked", "Locked", "Paused"]
 OnConflict = Literal["Queue", "Skip", "KeepNewest", "Replace"]
 
 
@@ -54,8 +54,8 @@ class MutexStatus(PermitStatus):
 
     @property
     def phase(self) -> MutexPhase:
-        """Locked while it has a holder, else Unlocked."""
-        return "Locked" if self.holders_total else "Unlocked"
+        """Locked while it has a holder, else Paused or Unlocked."""
+        return "Locked" if self.holders_total else "Paused" if self.pauses else "Unlocked"
 
     def _summary(self) -> dict[str, Any]:
         owner = {"holder": self.first.holder, "token": self.first.token} if self.first else {}

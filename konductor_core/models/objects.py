@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from konductor_core.models.base import Column, Model, count, internal, mapping, moment, text
+from konductor_core.models.base import Column, Model, count, internal, mapping, moment, slot_names, text
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -121,6 +121,7 @@ class Event(Model):
     token: int | None = field(default=None, metadata=count("The fencing token of the grant."))
     permits: int | None = field(default=None, metadata=count("The number of permits."))
     detail: str | None = field(default=None, metadata=text("Further details.", sparse=True))
+    slots: tuple[str, ...] = field(default=(), metadata=slot_names("The slots of the grant."))
 
     @property
     def until_ms(self) -> int | None:

@@ -16,9 +16,11 @@ from konductor_core.models.base import (
     mapping,
     moment,
     nested_spec,
+    slot_names,
     text,
 )
 from konductor_core.models.objects import Status
+from konductor_core.models.pauses import Pause
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.names import PRIORITY_MAX
 
@@ -67,6 +69,7 @@ class Holder(Model):
     holder: str = field(metadata=text("The name of the holder."))
     mode: str = field(default="", metadata=text("The mode of an RWMutex: read or write.", sparse=True))
     permits: int = field(metadata=count("The number of permits.", minimum=1))
+    slots: tuple[str, ...] = field(default=(), metadata=slot_names("The names of its permits, if they have names."))
     token: int = field(metadata=count("The fencing token of the grant.", maximum=2**53 - 1))
     since_ms: int = field(metadata=moment("The start time."))
     expires_ms: int | None = field(
@@ -148,9 +151,18 @@ class PermitStatus(Status):
             "Use and waits by namespace, if it is shared or has maxPerNamespace.", NamespaceUse, sparse=True
         ),
     )
+    pauses: tuple[Pause, ...] = field(
+        default=(),
+        metadata=items("The pauses of the object and of the key, the one that ends last first.", Pause, sparse=True),
+    )
     counters: Mapping[str, int] = field(
         default_factory=dict, metadata=mapping("Counters since the object was created or reset.")
     )
+
+    @property
+    def pause(self) -> Pause | None:
+        """The pause that ends last; None unless it is paused."""
+        return self.pauses[0] if self.pauses else None
 
     @property
     def first(self) -> Holder | None:

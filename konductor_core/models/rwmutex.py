@@ -12,7 +12,7 @@ from konductor_core.values.identity import Kind
 
 __all__ = ["RWMutexPhase", "RWMutexSpec", "RWMutexStatus"]
 
-RWMutexPhase = Literal["Unlocked", "ReadLocked", "WriteLocked"]
+RWMutexPhase = Literal["Unlocked", "ReadLocked", "WriteLocked", "Paused"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,10 +50,10 @@ class RWMutexStatus(PermitStatus):
 
     @property
     def phase(self) -> RWMutexPhase:
-        """WriteLocked with a writer, ReadLocked with readers."""
+        """WriteLocked with a writer, ReadLocked with readers, else Paused or Unlocked."""
         if self.writer is not None:
             return "WriteLocked"
-        return "ReadLocked" if self.holders_total else "Unlocked"
+        return "ReadLocked" if self.holders_total else "Paused" if self.pauses else "Unlocked"
 
     def _summary(self) -> dict[str, Any]:
         writer = {} if self.writer is None else {"writer": self.writer}

@@ -2,30 +2,91 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import Any, ClassVar, Literal
+from dataclasses import dataclass, field, replace
+from typing import Any, ClassVar, Final, Literal, Self, cast
 
-from konductor_core.models.base import Column, Spec, choice, count, duration, limit, nested_spec
+from konductor_core.errors import InvalidInput
+from konductor_core.models.base import (
+    Checked,
+    Column,
+    Rule,
+    Spec,
+    choice,
+    count,
+    duration,
+    limit,
+    nested_spec,
+    parts,
+    slot_names,
+    text,
+)
 from konductor_core.models.permits import ABOUT_MAX_BYPASS, PermitStatus, Policy
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.identity import Kind
+from konductor_core.values.names import COUNT_MAX, check_key
 
-__all__ = ["SemaphorePhase", "SemaphoreSpec", "SemaphoreStatus"]
+__all__ = ["Override", "SemaphorePhase", "SemaphoreSpec", "SemaphoreStatus"]
 
 SemaphorePhase = Literal["Ready", "Full", "Paused"]
+
+OVERRIDES_MAX: Final = 256
+
+_NO_PERMITS: Final = Rule(
+    "has(self.permits) || has(self.slots) && size(self.slots) > 0",
+    f"spec.permits is missing: give it a whole number from 0 to {COUNT_MAX}, or name the permits in slots",
+)
+_FEW_SLOTS: Final = Rule(
+    "!has(self.slots) || size(self.slots) == 0 || !has(self.permits) || self.permits <= size(self.slots)",
+    "permits exceeds the number of slots: leave permits out, or name more slots",
+)
+_SLOTS_IN_WINDOW: Final = Rule(
+    "!has(self.slots) || size(self.slots) == 0 || !has(self.window)",
+    "slots cannot have a window, because nothing is held in one: use two semaphores in one request",
+)
+_SLOTS_OF_KEYS: Final = Rule(
+    "!has(self.slots) || size(self.slots) == 0 || !self.keyed",
+    "slots cannot be keyed, because each key would hand out the same ones: use two semaphores in one request",
+)
+_NO_KEYS: Final = Rule(
+    "!has(self.overrides) || size(self.overrides) == 0 || self.keyed",
+    "overrides are for keyed semaphores only: set keyed, or leave overrides out",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Override(Checked):
+    """The permits of one key of a keyed semaphore."""
+
+    key: str = field(metadata=text("The exact key, without %XX escapes."))
+    permits: int = field(metadata=count("The number of permits of this key."))
+
+    def _cross_check(self) -> None:
+        check_key(self.key, "overrides: key")
 
 
 @dataclass(frozen=True, slots=True)
 class SemaphoreSpec(Spec):
-    """The spec of a semaphore. Without permits it is paused. With a `ttl_ms` of 0 leases never expire.
+    """The spec of a semaphore. Without permits it grants nothing. With a `ttl_ms` of 0 leases never expire.
 
-    With a `window_ms` it limits how many requests start in any such time, and not how many run.
+    With a `window_ms` it limits how many requests start in any such time, and not how many run. `permits` is the number
+    of `slots` unless it is given.
     """
 
     kind: ClassVar[Kind] = Kind.SEMAPHORE
     about: ClassVar[str] = "Limits how many permits pods hold at a time. Requests for more wait in a queue."
+    rules: ClassVar[tuple[Rule, ...]] = (
+        *Spec.rules,
+        _NO_PERMITS,
+        _FEW_SLOTS,
+        _SLOTS_IN_WINDOW,
+        _SLOTS_OF_KEYS,
+        _NO_KEYS,
+    )
 
-    permits: int = field(metadata=count("The number of permits; 0 pauses the semaphore."))
+    permits: int = field(
+        default=cast("int", None),
+        metadata=count("The number of permits; by default that of the slots. With 0, requests queue."),
+    )
     ttl_ms: int = field(
         default=DEFAULT_TTL, metadata=duration("The TTL of a lease unless it is renewed; 0 means until it is released.")
     )
@@ -53,6 +114,40 @@ class SemaphoreSpec(Spec):
             minimum=1,
         ),
     )
+    slots: tuple[str, ...] = field(
+        default=(),
+        metadata=slot_names("Names for the permits, such as databases. Each holder learns its own."),
+    )
+    overrides: tuple[Override, ...] = field(
+        default=(),
+        metadata=parts("Other numbers of permits for single keys.", Override, OVERRIDES_MAX, unique="key"),
+    )
+
+    def _cross_check(self) -> None:
+        object.__setattr__(self, "slots", tuple(self.slots))
+        if self.slots and cast("int | None", self.permits) is None:
+            object.__setattr__(self, "permits", len(self.slots))
+        for rule, is_broken in (
+            (_NO_PERMITS, cast("int | None", self.permits) is None),
+            (_FEW_SLOTS, self.slots and self.permits > len(self.slots)),
+            (_SLOTS_IN_WINDOW, self.slots and self.window_ms),
+            (_SLOTS_OF_KEYS, self.slots and self.keyed),
+            (_NO_KEYS, self.overrides and not self.keyed),
+        ):
+            if is_broken:
+                raise InvalidInput(rule.message)
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the spec of a manifest. It lacks `permits` that follow from the slots, so that slots can be added."""
+        document = Spec.to_dict(self)
+        if self.slots and self.permits == len(self.slots):
+            del document["permits"]
+        return document
+
+    def of_key(self, key: str) -> Self:
+        """Return the spec that a key has."""
+        permits = next((override.permits for override in self.overrides if override.key == key), self.permits)
+        return replace(self, permits=permits, overrides=()) if key and self.overrides else self
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +156,7 @@ class SemaphoreStatus(PermitStatus):
 
     kind: ClassVar[Kind] = Kind.SEMAPHORE
     columns: ClassVar[tuple[Column, ...]] = (
-        Column("Permits", ".spec.permits", "integer"),
+        Column("Permits", ".status.permits", "integer"),
         Column("In-Use", ".status.inUse", "integer"),
         Column("Available", ".status.available", "integer"),
         Column("Waiting", ".status.waiting", "integer"),
@@ -80,13 +175,13 @@ class SemaphoreStatus(PermitStatus):
 
     @property
     def available(self) -> int:
-        """The number of free permits; never negative, even after the limit was lowered."""
-        return max(0, self.spec.permits - self.in_use)
+        """The number of free permits; never negative, even after the limit was lowered, and 0 during a pause."""
+        return 0 if self.pauses else max(0, self.spec.permits - self.in_use)
 
     @property
     def phase(self) -> SemaphorePhase:
-        """Paused without permits, Full when all are in use, else Ready."""
-        if self.spec.permits == 0:
+        """Paused during a pause or without permits, Full when all are in use, else Ready."""
+        if self.pauses or self.spec.permits == 0:
             return "Paused"
         return "Full" if self.in_use >= self.spec.permits else "Ready"
 

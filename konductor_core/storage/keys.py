@@ -14,7 +14,8 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   guestuid in place of pod and uid, also in its lease. client: the
                                                   ID of a client with a named holder; time work: how new it is for
                                                   onConflict, and its Job or pod; followed: other requests of its
-                                                  holder wait with it, each as `member <request>` -> its member.
+                                                  holder wait with it, each as `member <request>` -> its member;
+                                                  format: 4, unless an earlier release has made it.
                                                   The controller asks as `pod/<uid>` for an unscheduled pod: TTL 11 min
     konductor:{ns}:wake:<request>         list    a waiter blocks on it: `granted <when> <token> <ttl>`, `arm <ms>`,
                                                   `watch <ms>`, `look`, `probe`, `deleted`; TTL 60 s
@@ -57,13 +58,17 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
                                                   namespaces that they may be of; several: a request for several
                                                   objects has queued under a cap; shared: it has had guests;
                                                   conflict: onConflict; latest: the newest request, as `<time> <work>
-                                                  <token that it has asked to stop> <holder>`
+                                                  <token that it has asked to stop> <holder>`; slots: their names;
+                                                  idle: the free ones, idle longest first; overrides: each as
+                                                  ` <key>=<permits>`; paused: `<end> <since> <actor>`, a newline and
+                                                  the reason; limit: the permits, while slots or a pause keep the
+                                                  field `permits` at 0 for earlier releases
                                                   of a once also: done executor sealed result failures
                                                   failed failer reason
     o:leases                              zset    holder -> expiry; +inf for a lease without an end
     o:weights                             hash    holder -> permits, for leases of more than one
     o:lease:<holder>                      hash    a readable copy: token permits since ttl request pod uid node
-                                                  client (claim); its native TTL is the same expiry. A lease that is
+                                                  client slots (claim); its native TTL is the same expiry. One that is
                                                   `shared` has, in place of the pod, `member <uid> <node> <client>
                                                   <pod>` -> its own expiry; with `hold` it outlasts its members
     o:spare:<holder>                      hash    that of a pod at its last renewal, for the grace period; ends: the
@@ -121,7 +126,7 @@ All:
     o:did:<request>                       string  the reply to a request, for its retry; TTL 60 s;
                                                   also did:expired/<holder> and did:released/<holder>
     o:events                              stream  the last 500 or so events: type holder token permits detail
-                                                  name, and key for what happened to a key of the object
+                                                  name slots, and key for what happened to a key of the object
     o:state                               channel `open|failed|progress <epoch> <cycle> <count> <target>`,
                                                   `reset|deleted|defined|look <epoch>`
 """

@@ -35,6 +35,8 @@ class Code(StrEnum):
     OWNED = "owned"
     DELETED = "deleted"
     RESET = "reset"
+    PAUSED = "paused"
+    RESUMED = "resumed"
     READ = "read"
     ARRIVED = "arrived"
     ALREADY = "already"

@@ -147,7 +147,7 @@ local function keep_request(ask)
     local pod, uid = pod_fields(ask.holder)
     call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
       'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
-      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, unpack(optional_fields(ask)))
+      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, 'format', '4', unpack(optional_fields(ask)))
     known = ask
   else
     local probe = call('HGET', key, 'probe')

@@ -9,12 +9,16 @@
 
 local WATCHERS = 6
 
--- When the object changes by itself: at the next expiry or, with free permits, when the next waiter ages.
+-- When the object changes by itself: at the next expiry, at the end of its pause or, with free permits, when the next
+-- waiter ages.
 local function next_moment(object)
   if STEPS < 0 then
     return NOW -- the next call continues
   end
   local moment = math.min(next_expiry(object), object.resumes or math.huge)
+  if object.pause then
+    return math.min(moment, object.pause.ends, (object.own_pause or object.pause).ends)
+  end
   if object.waiters > 0 and in_use(object) < object.permits then
     local first = call('ZRANGE', object.ageing, 0, 0, 'WITHSCORES')
     if first[2] then

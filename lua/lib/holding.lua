@@ -70,7 +70,7 @@ local function objection(ask, item)
     return SUPERSEDED
   elseif membership.is_crowded(item.lease, ask.member) then
     return CROWDED
-  elseif more ~= 0 and is_fixed(object) then
+  elseif more ~= 0 and (is_fixed(object) or object.slots or item.lease.slots) then -- a slot's tokens must grow
     return FIXED
   elseif more > 0 and is_uninvited(ask.holder) then
     return UNINVITED

@@ -6,6 +6,7 @@
 
 local HISTORY_LENGTH = '500'
 local DIRTY_LIMIT = 10000
+local NOTHING = {}
 
 -- Events of a key that its parent's history has too. The controller reports them.
 local REPORTED = {
@@ -57,9 +58,11 @@ local function read_fields(meta)
 end
 
 -- Appends an event. All events have the same fields in the same order, so a stream node stores the names only once.
-local function record(object, kind, holder, token, permits, detail, name)
+-- Only a grant of `slots` has one more.
+local function record(object, kind, holder, token, permits, detail, name, slots)
   call('XADD', object.events, 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder', holder,
-    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '')
+    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '',
+    unpack(slots and {'slots', slots} or NOTHING))
   if not object.epoch then
     call('PEXPIRE', object.events, WAITER_TTL)
   end

@@ -15,7 +15,7 @@ local function keys_key(parent)
   return parent .. ':keys'
 end
 
--- The keys that are held or waited for, with the number of their holders and waiters.
+-- The keys that are held, waited for or paused, with the number of their holders and waiters.
 local function busy_key(parent)
   return parent .. ':busy'
 end
@@ -127,13 +127,14 @@ local function sweep(parent)
   return #names < 500
 end
 
--- Removes a key if it is idle and remembers nothing: no lease or start, no waiter, no run of a once. The parent keeps
--- its last token, so that a later key of that name continues above it.
+-- Removes a key if it is idle and remembers nothing: no lease or start, no waiter, no pause, no run of a once. The
+-- parent keeps its last token, so that a later key of that name continues above it.
 local function evict(object, key)
   local id = object.parent_id .. '/' .. key
   local meta = meta_of(id)
-  local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures')
-  if OBJECTS[id] or m[3] or m[4] or math.max(tonumber(m[2]) or 0, last_score(meta .. ':leases')) > NOW
+  local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused')
+  local used_until = math.max(tonumber(m[2]) or 0, score_of(string.match(m[5] or '', '^%S*')) or 0)
+  if OBJECTS[id] or m[3] or m[4] or math.max(used_until, last_score(meta .. ':leases')) > NOW
     or call('HLEN', meta .. ':waiting') > 0 or last_score(waiters_key(meta)) > NOW then
     return false
   end

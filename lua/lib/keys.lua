@@ -32,7 +32,7 @@ do
   end
 
   -- Gives a keyed object a new version.
-  local function renew_version(object)
+  function keys.renew_version(object)
     local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
     object.keyed = (object.epoch or '0') .. '.' .. (epoch == object.epoch and text(tonumber(version) + 1) or '1')
     set(object, 'keyed', object.keyed)
@@ -47,7 +47,7 @@ do
   function keys.end_all(object)
     key_lists.clear(object.meta)
     call('HDEL', object.meta, 'newest', 'reach', 'resumes')
-    renew_version(object)
+    keys.renew_version(object)
   end
 
   -- True if the spec would make an object keyed, or plain again. That takes a new object.
@@ -58,7 +58,7 @@ do
   -- Prepares an object for a new spec of its own. One that replaces another need not be keyed if that was.
   function keys.adapt(object, spec)
     if spec.keyttl then
-      renew_version(object)
+      keys.renew_version(object)
     elseif object.keyed then
       keys.end_all(object)
       call('HDEL', object.meta, 'keyed', 'keyttl')
@@ -82,10 +82,18 @@ do
     for i, name in ipairs(names) do
       spec[name] = values[i] or nil
     end
+    spec.permits = spec.permits and object.inherited.permits
     if spec.permits and object.resumes then
       spec.permits, spec.keyed = '0', no_version(spec.keyed)
     end
     return spec
+  end
+
+  -- True if a key with permits has all of its parent's spec. Earlier releases copy only the fields that they know.
+  local function is_whole(object)
+    local parent = object.inherited
+    return not parent or (not parent.cap) == (not object.cap) and parent.conflict == (object.conflict or false)
+      and tonumber(parent.permits or '') == object.permits
   end
 
   -- Brings an object up to date for a call. A key gets its parent's spec if that has changed, and ends with its
@@ -99,9 +107,8 @@ do
       return
     end
     object.used = use == MAKES
-    local version, cap, conflict = unpack(call('HMGET', object.parent, 'keyed', 'cap', 'conflict'))
-    local is_whole = (not cap) == (not object.cap) and conflict == (object.conflict or false)
-    if version and version == object.keyed and is_whole then -- earlier releases copy neither
+    local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
+    if version and version == object.keyed and is_whole(object) then
       return
     end
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')

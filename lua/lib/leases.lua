@@ -5,6 +5,7 @@
 --@import names: guest_of, lease_key
 --@import permits: entry_of, expect_end
 --@import shares: shares
+--@import slots: slots
 --@export add_lease, describe_lease, grant, moment_after, moment_for, set_expiry, set_permits, ttl_for
 
 -- Returns when a lease of `ttl` ms ends; 0 means never.
@@ -107,7 +108,8 @@ local function count_transition(object, holder)
   end
 end
 
--- Gives a counted lease its token and its hash. `ask` is the request: id, holder, ttl, owner fields. Returns the token.
+-- Gives a counted lease its token, its slots and its hash. `ask` is the request: id, holder, ttl, owner fields. Returns
+-- the token.
 local function describe_lease(object, ask, permits, moment, claimed)
   object.token = math.max(object.token + 1, NOW_US)
   object.grants = object.grants + 1
@@ -122,12 +124,16 @@ local function describe_lease(object, ask, permits, moment, claimed)
   local twin = lease_key(object, holder)
   call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(ask, object)),
     'request', ask.id, unpack(owner_fields(ask, claimed)))
+  local named = object.slots and slots.take(object, permits)
+  if named then
+    call('HSET', twin, 'slots', named)
+  end
   if moment ~= math.huge then
     call('PEXPIREAT', twin, ends)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
-  record(object, 'granted', ask.holder, token, count, ends)
+  record(object, 'granted', ask.holder, token, count, ends, '', named)
   return token
 end
 

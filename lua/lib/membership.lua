@@ -16,11 +16,11 @@ do
   function membership.read(object, holder)
     local key = lease_key(object, holder)
     local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
-      'uid', 'node', 'client', 'shared', 'hold'))
+      'uid', 'node', 'client', 'shared', 'hold', 'slots'))
     local pod, uid = t[6] or t[8], t[7] or t[9]
     return t[1] and {
       object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
-      claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13],
+      claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13], slots = t[14],
       member = not t[12] and member_name(pod, uid, t[10], t[11]),
     } or nil
   end

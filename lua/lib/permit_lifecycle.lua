@@ -4,10 +4,12 @@
 --@import key_lists: key_lists
 --@import keys: keys
 --@import names: guest_of, lease_key
+--@import pauses: pauses
 --@import permits: drop_lease, entry_of, is_too_large, object_named, object_of_key
 --@import requests: leave_queue, order_of, read_request, request_of
 --@import retries: next_epoch, recall, remember
 --@import shares: shares
+--@import slots: slots
 --@export lifecycle, object_for
 
 local lifecycle = {}
@@ -61,17 +63,17 @@ do
     return #holders < BATCH
   end
 
-  -- Deletes the object of a custom resource but for its leases. A successor that is created within a minute takes them
-  -- over; until then, holders can renew and release them. Returns false if there are too many.
+  -- Deletes the object of a custom resource but for its leases and its pause. A successor that is created within a
+  -- minute takes them over; until then, holders can renew and release. Returns false if there are too many.
   function lifecycle.leave_leases(object)
     if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
       return false
     end
-    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, 'shared', 'latest')
+    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, 'shared', 'latest', 'paused')
     call('UNLINK', object.meta)
     call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
       unpack(object.window and {'window', text(object.window)} or {}))
-    for i, field in ipairs({'shared', 'latest'}) do
+    for i, field in ipairs({'shared', 'latest', 'paused'}) do
       if kept[i] then
         call('HSET', object.meta, field, kept[i])
       end
@@ -106,7 +108,8 @@ do
     else
       lifecycle.drop_leases(object)
       call('UNLINK', object.leases, object.weights)
-      call('HDEL', object.meta, 'former', 'latest')
+      call('HDEL', object.meta, 'former', 'latest', 'paused')
+      pauses.load(object, false)
       object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
     end
     object.epoch = next_epoch(object)
@@ -139,6 +142,7 @@ do
     remember(object, 'last-epoch', object.epoch)
     remember(object, 'last-token', text(object.token))
     object.epoch, object.keyed, object.done, object.permits, object.fields = false, false, false, 0, {}
+    pauses.load(object, false)
   end
 
   -- Ends the TTLs that the parts of a new object have if requests waited for it.
@@ -211,6 +215,7 @@ do
       labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
       bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7), window = lifecycle.optional(8, 'window'),
       cap = lifecycle.optional(9, 'cap'), conflict = ARGV[10] ~= '' and ARGV[10] or nil,
+      slots = ARGV[11] ~= '' and ARGV[11] or nil, overrides = ARGV[12] ~= '' and ARGV[12] or nil,
     }
   end
 
@@ -237,6 +242,11 @@ do
     if object.conflict and not spec.conflict then
       call('HDEL', object.meta, 'conflict', 'latest')
     end
+    if not object.parent and not spec.overrides then
+      call('HDEL', object.meta, 'overrides')
+    end
+    slots.define(object, spec.slots)
+    object.is_hidden = false
     if (not object.cap) ~= (not spec.cap) then
       shares.forget(object)
     end

@@ -4,9 +4,11 @@
 --@import journal: check_types, record, save, set
 --@import key_lists: key_lists
 --@import keys: keys
+--@import limits: limits
 --@import names: id_of, lease_key, meta_of, spare_key
 --@import retries: forget, remember
 --@import shares: shares
+--@import slots: slots
 --@export STARTED, check_count, conclude, drop_lease, end_lease, entry_of, expect_end, fits, head_of, in_use
 --@export is_too_large, next_expiry, object_named, object_of_key, return_lease, terms_of
 
@@ -34,11 +36,12 @@ local function in_use(object)
 end
 
 local function fits(object, holder, permits)
-  return object.epoch and not object.done and object.permits - in_use(object) >= permits
+  return object.epoch and not object.done and not object.pause and object.permits - in_use(object) >= permits
     and (not object.cap or shares.allow(object, holder, permits))
+    and (not object.slots or #slots.idle(object) >= permits)
 end
 
--- True if so many permits can never be granted. A paused object may get any number.
+-- True if so many permits can never be granted. An object without permits may get any number.
 local function is_too_large(object, permits)
   return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
 end
@@ -89,6 +92,9 @@ local function drop_lease(object, holder)
   end
   if object.cap then
     shares.add(object, holder, -tonumber(permits or 1))
+  end
+  if object.slots then
+    slots.note_end(object)
   end
   return true
 end
@@ -160,10 +166,11 @@ local function look(object)
   end
 end
 
--- Returns until when a key is in use if no call comes: the end of its last lease, or of the wait of a request.
+-- Returns until when a key is in use if no call comes: the end of its last lease, of a wait, or of its pause.
 local function used_until(object)
   local last = object.count ~= 0 and call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES')[2]
-  return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted)
+  return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted,
+    object.own_pause and object.own_pause.ends or 0)
 end
 
 -- Lets the parts of a key end by themselves when it is unused, but not before `ends`. They are kept longer than that by
@@ -177,7 +184,7 @@ local function renew_ttls(object, ends, spare)
   keys.note_longest(object, object.span or 0)
 end
 
--- Ends a call of a key: renews its TTLs where needed, and counts its holders and waiters.
+-- Ends a call of a key: renews its TTLs where needed, and counts its holders and waiters. A pause counts as one.
 local function keep(object)
   local holders = in_use(object) - object.extra
   local ttl, ends = object.keyttl, used_until(object)
@@ -188,7 +195,8 @@ local function keep(object)
   elseif holders == 1 then
     call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
   end
-  local count = holders + object.waiters + (object.kept == math.huge and WEIGHT_OF_ENDLESS or 0)
+  local count = holders + object.waiters + (object.own_pause and 1 or 0)
+    + (object.kept == math.huge and WEIGHT_OF_ENDLESS or 0)
   key_lists.note_use(object, count, not object.done and ends)
 end
 
@@ -199,6 +207,9 @@ end
 
 -- Saves what the call changed.
 local function conclude(object)
+  if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
+    limits.save(object)
+  end
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
   end
@@ -225,7 +236,7 @@ end
 -- Opens an object by reading its hash. For a calm object, nothing else needs to be read.
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict', 'limit', 'paused')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -239,6 +250,9 @@ local function open(id, meta)
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
+  if m[18] or m[19] or object.parent then
+    limits.load(object, m[18], m[19])
+  end
   if object.cap then
     shares.load(object, m[16], m[4])
   end

@@ -7,7 +7,7 @@
 --@import names: guest_of, namespace_of, request_key
 --@import newest: newest
 --@import permits: entry_of, expect_end, fits, is_too_large, object_named, terms_of
---@import requests: leave_queue, order_of, promote
+--@import requests: is_too_old, leave_queue, order_of, promote
 --@import shares: shares
 --@export enter_queue, is_placed, mark_waiter, places_for, settle, stands_in, sticking_point
 
@@ -90,11 +90,12 @@ local function has_turn(object, request)
     or terms_of(object).policy == 'Backfill' and first.aged > NOW
 end
 
--- True if the cap of any object that a request names keeps it waiting.
+-- True if the cap or the pause of any object that a request names keeps it waiting.
 local function is_capped(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
+    if object.pause
+      or object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
       return true
     end
   end
@@ -102,7 +103,8 @@ local function is_capped(request)
 end
 
 -- Returns the items for which a request must queue, the one that it cannot have last; none if it can be granted. `at`
--- is an object at which it has its turn. While its namespace is at a cap, it keeps no turn that others would wait for.
+-- is an object at which it has its turn. While a cap or a pause holds it back, it keeps no turn that others would wait
+-- for.
 local function places_for(request, at)
   local places = {}
   for i, item in ipairs(narrowest_first(request)) do
@@ -121,7 +123,7 @@ local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
     if not object.epoch or object.done or is_too_large(object, item.permits)
-      or newest.supersedes(object, request.time) then
+      or newest.supersedes(object, request.time) or is_too_old(object, request) then
       return object
     end
     local holder = entry_of(object, request)

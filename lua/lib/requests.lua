@@ -7,8 +7,8 @@
 --@import member_lists: read_members
 --@import names: guest_of, is_parked, lease_key, request_key, wake_key
 --@import permits: entry_of, object_named
---@export confirm, followers_of, forget_waiter, gone_from, invite_back, leave_queue, order_of, promote, read_request
---@export request_of, wake_followers
+--@export confirm, followers_of, forget_waiter, gone_from, invite_back, is_too_old, leave_queue, order_of, promote
+--@export read_request, request_of, wake_followers
 
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local LONGEST_ITEMS = 50000 -- characters
@@ -24,7 +24,7 @@ end
 -- Returns a request from its hash, or nil if it is forgotten.
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work')
+    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format')
   if not r[1] then
     return nil
   end
@@ -32,7 +32,7 @@ local function read_request(id)
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
     look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
-    work = r[18] or '',
+    work = r[18] or '', format = r[19],
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -131,22 +131,31 @@ local function mentions(request, object)
   return false
 end
 
-local function skip(object, holder)
+-- True if a client of an earlier release asks for slots, whose names it could not read.
+local function is_too_old(object, request)
+  return object.slots and not request.format and not is_parked(request.id)
+end
+
+local function skip(object, holder, why)
   leave_queue(object, holder)
-  record(object, 'abandoned', holder, '', '', '')
+  record(object, why and 'ejected' or 'abandoned', holder, '', '', why)
   object.skipped = object.skipped + 1
 end
 
 -- Returns the living request of a queued holder. A dead one is skipped, in all of its queues: no other call would do
--- so for an object of which no grant has lapsed. So is that of a guest that is not invited any more.
+-- so for an object of which no grant has lapsed. So is that of a guest that is not invited any more. One that is too
+-- old is cancelled.
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
   local is_known = request and mentions(request, object)
-  if is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
+  local why = is_known and is_too_old(object, request) and 'its client is too old for slots: upgrade it'
+  if why then
+    try('HSET', request_key(id), 'cancelled', '1')
+  elseif is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
     return request
   end
-  skip(object, holder)
+  skip(object, holder, why)
   for _, item in ipairs(is_known and request.items or {}) do
     local other = object_named(item.id)
     local entry = entry_of(other, request)

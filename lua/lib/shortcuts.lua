@@ -1,5 +1,5 @@
--- Straight-line code for the commonest acquire and release: one permit of a calm object without a key, window, cap or
--- `onConflict`, and a lease with one member.
+-- Straight-line code for the commonest acquire and release: one permit of a calm object without a key, window, cap,
+-- slots, pause or `onConflict`, and a lease with one member.
 -- A shortcut does exactly what its operation would, or returns nil before its first write. A test compares the two.
 -- It runs before `begin_call`. Its first read is of a key that does not exist, and so fails while a slot moves.
 
@@ -44,9 +44,9 @@ local function acquire_shortcut(meta, args)
     return nil
   end
   local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap',
-    'conflict')
+    'conflict', 'limit')
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11]
+  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11] or m[12]
     or call('HLEN', prefix .. 'request:' .. id) > 0 then
     return nil
   end
@@ -81,9 +81,9 @@ local function release_shortcut(meta, args)
   if not prefix or #args < 5 then
     return nil
   end
-  local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap')
+  local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap', 'limit')
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] then
+  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] or m[8] then
     return nil
   end
   local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]

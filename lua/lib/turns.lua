@@ -29,7 +29,7 @@ local function admit(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
     local ttl = ttl_for(request, object)
-    must_ask = must_ask or object.window or object.conflict == 'Replace'
+    must_ask = must_ask or object.window or object.conflict == 'Replace' or object.slots
     leave_queue(object, entry_of(object, request), not mine)
     if #request.items > 1 then
       key_lists.unwant(object, request.id)
@@ -53,7 +53,8 @@ local function admit(request)
     call('UNLINK', request_key(request.id), wake_key(request.id))
     CALLER_TOKENS = tokens
   elseif must_ask then
-    wake(request.id, 'look') -- a start counts from the call that confirms it, and a holder may be replaced before
+    -- A start counts from the call that confirms it, a holder may be replaced before, and only a reply names slots.
+    wake(request.id, 'look')
   else
     wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))
   end
@@ -77,7 +78,7 @@ end
 -- if it has done either.
 local function serve_queue(object)
   local rank, passed, bypassed, progress = 0, {}, 0, false
-  while in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
+  while not object.pause and in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
     local request, at = next_contender(object, rank, passed)
     if not request then
       break

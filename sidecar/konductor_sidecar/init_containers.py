@@ -196,7 +196,7 @@ def _announce(names: Sequence[str], leases: Sequence[Lease]) -> None:
         if lease.is_start:
             expiry = "counted as started"
         kind, name, key = leased_object(ref)
-        what = named(kind, name, lease.permits, key)
+        what = named(kind, name, lease.permits, key) + (f" ({' '.join(lease.slots)})" if lease.slots else "")
         message(f"acquired {what} as {lease.holder}, token {lease.token}, {expiry}")
 
 

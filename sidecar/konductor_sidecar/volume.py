@@ -2,6 +2,7 @@
 
     grants/<kind>-<name>/token        the fencing token; of a keyed object grants/<kind>-<name>/<key>/token
                          holder       the name of the holder
+                         slot         the name of each slot on a line, if the semaphore has slots
                          expires-at   the expiry unless renewed, by the node's clock, or `never`
                          state        held, lost or released
     leases.json     the same for the keeper, with expiries by the clock of `boot_ms`
@@ -84,6 +85,8 @@ class Grant(NamedTuple):
     boot: str
     shown: bool = True
     lost: bool = False
+    slots: str = ""
+    """The names of its slots, separated by spaces."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -99,7 +102,8 @@ class Grant(NamedTuple):
 
 def as_grant(name: str, lease: Lease | AsyncLease) -> Grant:
     """Return the grant for a lease of the object `semaphore/x`."""
-    return Grant(name, lease.holder, lease.permits, lease.token, lease.ttl_ms, expiry_ms(lease.expires_in), boot_id())
+    until_ms, slots = expiry_ms(lease.expires_in), " ".join(lease.slots)
+    return Grant(name, lease.holder, lease.permits, lease.token, lease.ttl_ms, until_ms, boot_id(), slots=slots)
 
 
 def root(env: Mapping[str, str]) -> str:
@@ -193,6 +197,10 @@ class Volume:
         folder = self.folder(grant)
         self.write(f"{grant.token}\n", folder, "token")
         self.write(f"{grant.holder}\n", folder, "holder")
+        if grant.slots:
+            self.write(grant.slots.replace(" ", "\n") + "\n", folder, "slot")
+        else:
+            self.remove(folder, "slot")
         self.show_expiry(grant)
         self.show_state(grant, state)
 

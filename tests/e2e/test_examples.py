@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 from collections import Counter
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 import pytest
@@ -56,6 +58,20 @@ def test_no_query_meets_a_build(style: str, namespace: Namespace) -> None:
     assert {namespace.get(f"job/{name}")["status"].get("failed", 0) for name in ("build", "query")} == {0}
     counters = namespace.until_status("rwmutex/index", {"phase": "Unlocked"})["status"]["counters"]
     assert counters["grants"] == 6
+
+
+def test_twelve_jobs_share_three_databases_and_none_has_two_users(namespace):
+    example = Example("test-databases")
+    example.prepare(namespace)
+    (suite,) = example.documents("suite-job")
+    spec = suite["spec"] | {"completions": 1, "parallelism": 1}
+    jobs = [suite | {"metadata": {"name": f"suite-{number}"}, "spec": spec} for number in range(12)]
+    namespace.apply(*example.documents("objects"), *jobs)
+    namespace("wait", "--for=condition=Complete", "job", "--all", "--timeout=240s")
+    records = re.findall(r"on (\S+) with token (\d+), from (\S+) to (\S+)", printed(namespace, "job-name", "test"))
+    assert (len(records), {record[0] for record in records}) == (12, {"db-a", "db-b", "db-c"})
+    for (database, _, _, ended), (following, _, began, _) in pairwise(sorted(records)):
+        assert database != following or float(ended) <= float(began)
 
 
 @pytest.mark.parametrize("style", ["map-reduce", "map-reduce/annotated"])

@@ -77,6 +77,11 @@ def test_each_release_is_deployed_and_tested_under_one_grant(local, k):
     assert (status.counters["grants"], status.phase) == (2, "Unlocked")
 
 
+def test_twelve_tests_share_three_named_databases(local, k):
+    databases = re.findall(r"tested on (\S+)", run_example(k, local, "test-databases"))
+    assert (len(databases), {*databases}) == (12, {"db-a", "db-b", "db-c"})
+
+
 def test_a_vendor_never_refuses_a_call_of_pods_that_share_its_quota(local: Local, k: Konductor) -> None:
     said = run_example(k, local, "vendor-quota")
     assert said.count(" EUR") == 15

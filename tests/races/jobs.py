@@ -70,7 +70,7 @@ class Link:
     def say_held(self, lease: Lease) -> None:
         """Say what a lease is: `until` is the monotonic moment to which its holder may believe in it."""
         until = monotonic() + lease.expires_in
-        self.say("held", holder=lease.holder, token=lease.token, permits=lease.permits, until=until)
+        self.say("held", holder=lease.holder, token=lease.token, permits=lease.permits, slots=lease.slots, until=until)
 
 
 class _Server:

@@ -23,7 +23,7 @@ def _git(*arguments):
 
 def _releases():
     tags = ROOT.joinpath(".git").exists() and _git("tag", "--merged", "HEAD", "v*").stdout.decode().split()
-    return [FIRST, SECOND, *(tags or ())]
+    return [FIRST, SECOND, THIRD, *(tags or ())]
 
 
 @pytest.fixture(scope="session", params=_releases())

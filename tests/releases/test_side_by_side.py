@@ -79,6 +79,34 @@ def test_an_old_client_excludes_and_is_excluded_at_a_mutex_with_on_conflict(past
             assert waiting.end().code == 0
 
 
+def test_an_old_client_gets_no_slot_and_its_wait_ends(past, server, tmp_path):
+    with koncli(server.url, past, tmp_path) as old:
+        dbs = old.k.semaphore("dbs")
+        dbs.define(slots=["a", "b"])
+        assert old.start("semaphore", "acquire", "dbs").end().code == 4
+        waiting = old.start("semaphore", "acquire", "dbs", "--timeout", "1m")
+        waiting.said("position 1")
+        assert dbs.acquire(holder="new", timeout=0).slots == ("a",)
+        assert waiting.end().code == 4
+        assert "its client is too old for slots: upgrade it" in [event.detail for event in dbs.events()]
+        assert old.start("semaphore", "force-release", "dbs", "new").end().code == 0
+        assert dbs.acquire(2, timeout=0).slots == ("b", "a")
+
+
+def test_an_old_client_grants_nothing_during_a_pause(past, server, tmp_path):
+    with koncli(server.url, past, tmp_path) as old:
+        mutex = old.k.mutex("table")
+        mutex.define()
+        assert old.start("mutex", "lock", "table", "--holder", "first").end().code == 0
+        mutex.pause()
+        waiting = old.start("mutex", "lock", "table", "--holder", "second", "--timeout", "1m")
+        waiting.said("is paused")
+        assert old.start("mutex", "unlock", "table", "--holder", "first").end().code == 0
+        assert (mutex.status().holders, mutex.status().waiting) == ((), 1)
+        mutex.resume()
+        assert waiting.end().code == 0
+
+
 def test_a_pod_whose_release_no_controller_has_loaded_says_so(
     release: str, past: str, fresh_server: FreshServer, tmp_path: Path
 ) -> None:

@@ -76,6 +76,8 @@ class Reply:
     share: int = 0
     cap: int = 0
     winner: str = ""
+    pause: str = ""
+    slots: tuple[str, ...] = ()
 
     @property
     def granted(self) -> bool:
@@ -101,9 +103,13 @@ class Request:
         self.bench.killed.discard(self.id)
         reply = self.bench.run(self.spec.call(mode))
         code, next_change_ms, name, position, waiting, in_use, permits, *rest = reply
-        grants, more = (rest, []) if code == Code.GRANTED else ([], rest[1:])
+        end = 2 * len(self.spec.objects)
+        grants, more = (rest[:end], []) if code == Code.GRANTED else ([], rest[1:])
+        slots = tuple(" ".join(rest[end:]).split()) if grants else ()
         tokens, left_ms = tuple(map(int, grants[::2])), tuple(grants[1::2])
-        return Reply(code, next_change_ms, name, position, waiting, in_use, permits, tokens, left_ms, *more)
+        return Reply(
+            code, next_change_ms, name, position, waiting, in_use, permits, tokens, left_ms, *more, slots=slots
+        )
 
     def wait(self) -> Reply:
         """Ask, heartbeat, or confirm."""

@@ -59,6 +59,10 @@ for _, key in ipairs(redis.call('KEYS', 'konductor:*')) do
       local has_end = string.match(field, '^member ') and redis.call('HGET', key, field) ~= '+inf'
       fields[#fields + 1] = has_end and field or nil
     end
+    local ends, rest = string.match(redis.call('HGET', key, 'paused') or '', '^(%d+)(.*)')
+    if ends then
+      redis.call('HSET', key, 'paused', text(tonumber(ends) - shift) .. rest)
+    end
     for _, field in ipairs(fields) do
       local value = tonumber(redis.call('HGET', key, field) or '')
       if value and value > 0 then

@@ -1,5 +1,5 @@
-#!lua name=konductor_493a928da6
-local LIBRARY = 'konductor_493a928da6'
+#!lua name=konductor_0c98fc1186
+local LIBRARY = 'konductor_0c98fc1186'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -243,6 +243,7 @@ local awaited_key, dirty_key, is_parked, wake_key = lib.names.awaited_key, lib.n
   lib.names.is_parked, lib.names.wake_key
 local HISTORY_LENGTH = '500'
 local DIRTY_LIMIT = 10000
+local NOTHING = {}
 local REPORTED = {
   opened = true, failed = true, closed = true, expired = true, lost = true, reclaimed = true, ['force-released'] = true,
   reopened = true, superseded = true,
@@ -280,9 +281,10 @@ local function read_fields(meta)
   end
   return weigh(call('HGETALL', meta))
 end
-local function record(object, kind, holder, token, permits, detail, name)
+local function record(object, kind, holder, token, permits, detail, name, slots)
   call('XADD', object.events, 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder', holder,
-    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '')
+    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '',
+    unpack(slots and {'slots', slots} or NOTHING))
   if not object.epoch then
     call('PEXPIRE', object.events, WAITER_TTL)
   end
@@ -459,8 +461,9 @@ end
 local function evict(object, key)
   local id = object.parent_id .. '/' .. key
   local meta = meta_of(id)
-  local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures')
-  if OBJECTS[id] or m[3] or m[4] or math.max(tonumber(m[2]) or 0, last_score(meta .. ':leases')) > NOW
+  local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused')
+  local used_until = math.max(tonumber(m[2]) or 0, score_of(string.match(m[5] or '', '^%S*')) or 0)
+  if OBJECTS[id] or m[3] or m[4] or math.max(used_until, last_score(meta .. ':leases')) > NOW
     or call('HLEN', meta .. ':waiting') > 0 or last_score(waiters_key(meta)) > NOW then
     return false
   end
@@ -570,7 +573,7 @@ do
       object.parent_id, object.key, object.parent = id, key, meta_of(id)
     end
   end
-  local function renew_version(object)
+  function keys.renew_version(object)
     local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
     object.keyed = (object.epoch or '0') .. '.' .. (epoch == object.epoch and text(tonumber(version) + 1) or '1')
     set(object, 'keyed', object.keyed)
@@ -581,14 +584,14 @@ do
   function keys.end_all(object)
     key_lists.clear(object.meta)
     call('HDEL', object.meta, 'newest', 'reach', 'resumes')
-    renew_version(object)
+    keys.renew_version(object)
   end
   function keys.changes_keyed(object, spec)
     return not object.keyed ~= not spec.keyttl
   end
   function keys.adapt(object, spec)
     if spec.keyttl then
-      renew_version(object)
+      keys.renew_version(object)
     elseif object.keyed then
       keys.end_all(object)
       call('HDEL', object.meta, 'keyed', 'keyttl')
@@ -607,10 +610,16 @@ do
     for i, name in ipairs(names) do
       spec[name] = values[i] or nil
     end
+    spec.permits = spec.permits and object.inherited.permits
     if spec.permits and object.resumes then
       spec.permits, spec.keyed = '0', no_version(spec.keyed)
     end
     return spec
+  end
+  local function is_whole(object)
+    local parent = object.inherited
+    return not parent or (not parent.cap) == (not object.cap) and parent.conflict == (object.conflict or false)
+      and tonumber(parent.permits or '') == object.permits
   end
   function keys.follow(object, use, kind)
     if not object.parent then
@@ -620,9 +629,8 @@ do
       return
     end
     object.used = use == MAKES
-    local version, cap, conflict = unpack(call('HMGET', object.parent, 'keyed', 'cap', 'conflict'))
-    local is_whole = (not cap) == (not object.cap) and conflict == (object.conflict or false)
-    if version and version == object.keyed and is_whole then -- earlier releases copy neither
+    local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
+    if version and version == object.keyed and is_whole(object) then
       return
     end
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
@@ -1044,15 +1052,164 @@ operation('pulse_note', FREES, function()
 end)
 end
 do
+local record = lib.journal.record
+local pauses = {}
+function pauses.parse(stored)
+  local ends = stored and score_of(string.match(stored, '^%S*'))
+  return ends and ends > NOW and {ends = ends, stored = stored} or nil
+end
+function pauses.load(object, stored)
+  local own, inherited = pauses.parse(stored), object.inherited and pauses.parse(object.inherited.paused)
+  object.paused, object.own_pause = stored, own
+  object.pause = inherited and not (own and own.ends >= inherited.ends) and inherited or own
+end
+function pauses.begin(object, stored)
+  local pause = pauses.parse(stored)
+  if pause and not (object.own_pause and object.own_pause.ends > pause.ends) then
+    call('HSET', object.meta, 'paused', stored)
+    pauses.load(object, stored)
+    local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
+    record(object, 'paused', '', '', '', who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason)
+  end
+end
+function pauses.remove(object, who)
+  if object.paused then
+    call('HDEL', object.meta, 'paused')
+    pauses.load(object, false)
+    record(object, 'resumed', '', '', '', who and 'by ' .. who or 'its time has passed')
+  end
+end
+function pauses.both(object)
+  local inherited = object.inherited and pauses.parse(object.inherited.paused)
+  return object.own_pause and object.paused or '', inherited and inherited.stored or ''
+end
+lib.pauses = {pauses=pauses}
+end
+do
+local set = lib.journal.set
+local lease_key = lib.names.lease_key
+local SLOTS_LIMIT = 256
+local slots = {}
+local function names_in(list)
+  local names = {}
+  for name in string.gmatch(list or '', '[^ ]+') do
+    if #names == SLOTS_LIMIT then
+      break
+    end
+    names[#names + 1] = name
+  end
+  return names
+end
+function slots.load(object, list, idle)
+  object.slots = list and {list = list, stored = idle, order = idle} or nil
+end
+function slots.idle(object)
+  local state = object.slots
+  if not state.idle then
+    local is_free, listed = {}, names_in(state.list)
+    for _, name in ipairs(listed) do
+      is_free[name] = true
+    end
+    for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
+      for _, name in ipairs(names_in(weigh(call('HMGET', lease_key(object, holder), 'slots'))[1])) do
+        is_free[name], STEPS = nil, STEPS - 1
+      end
+    end
+    state.idle = {}
+    for _, names in ipairs({names_in(state.order), listed}) do
+      for _, name in ipairs(names) do
+        state.idle[#state.idle + 1] = is_free[name] and name or nil
+        is_free[name] = nil
+      end
+    end
+    state.order = table.concat(state.idle, ' ')
+  end
+  return state.idle
+end
+function slots.take(object, count)
+  local idle, state = slots.idle(object), object.slots
+  state.idle = {unpack(idle, count + 1)}
+  state.order = table.concat(state.idle, ' ')
+  return table.concat(idle, ' ', 1, count)
+end
+function slots.define(object, list)
+  slots.load(object, list, object.slots and object.slots.order)
+  if list then
+    slots.note_end(object)
+  end
+end
+function slots.note_end(object)
+  object.slots.idle, object.slots.has_freed = nil, true
+end
+function slots.save(object)
+  local state = object.slots
+  if state.has_freed then
+    slots.idle(object)
+  end
+  if state.order ~= state.stored then
+    set(object, 'idle', state.order)
+  end
+end
+lib.slots = {slots=slots}
+end
+do
+local set = lib.journal.set
+local keys = lib.keys.keys
+local pauses = lib.pauses.pauses
+local slots = lib.slots.slots
+local limits = {}
+local function read_parent(object)
+  local p = weigh(call('HMGET', object.parent, 'keyed', 'cap', 'conflict', 'permits', 'limit', 'overrides', 'paused'))
+  local _, last = string.find(p[6] or '', ' ' .. object.key .. '=', 1, true)
+  return {
+    version = p[1], cap = p[2], conflict = p[3], paused = p[7],
+    permits = last and string.match(p[6], '^%d+', last + 1) or p[4] == '0' and p[5] or p[4],
+  }
+end
+function limits.load(object, limit, paused)
+  object.inherited = object.parent and read_parent(object)
+  object.limit, object.is_hidden = limit, limit and object.permits == 0
+  if object.is_hidden then
+    object.permits = tonumber(limit) or 0
+    slots.load(object, unpack(weigh(call('HMGET', object.meta, 'slots', 'idle'))))
+  end
+  pauses.load(object, paused)
+end
+function limits.save(object)
+  if not object.own_pause then
+    pauses.remove(object)
+  end
+  local limit = (object.slots or object.pause) and text(object.permits) or false
+  if object.slots then
+    slots.save(object)
+  end
+  if limit == (object.limit or false) and (object.is_hidden or not limit) then
+    return
+  end
+  if not object.slots then
+    call('HDEL', object.meta, 'limit', 'slots', 'idle')
+  end
+  set(object, 'permits', limit and '0' or text(object.permits))
+  set(object, 'limit', limit or nil)
+  object.limit, object.is_hidden, object.changed = limit, limit, true
+  if object.keyed and not object.parent then
+    keys.renew_version(object)
+  end
+end
+lib.limits = {limits=limits}
+end
+do
 local prolong_for_grace = lib.grace.prolong_for_grace
 local check_types, record, save, set = lib.journal.check_types, lib.journal.record, lib.journal.save,
   lib.journal.set
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
+local limits = lib.limits.limits
 local id_of, lease_key, meta_of, spare_key = lib.names.id_of, lib.names.lease_key, lib.names.meta_of,
   lib.names.spare_key
 local forget, remember = lib.retries.forget, lib.retries.remember
 local shares = lib.shares.shares
+local slots = lib.slots.slots
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000
 local OBJECTS_LIMIT = 100
@@ -1069,8 +1226,9 @@ local function in_use(object)
   return object.count + object.extra
 end
 local function fits(object, holder, permits)
-  return object.epoch and not object.done and object.permits - in_use(object) >= permits
+  return object.epoch and not object.done and not object.pause and object.permits - in_use(object) >= permits
     and (not object.cap or shares.allow(object, holder, permits))
+    and (not object.slots or #slots.idle(object) >= permits)
 end
 local function is_too_large(object, permits)
   return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
@@ -1112,6 +1270,9 @@ local function drop_lease(object, holder)
   end
   if object.cap then
     shares.add(object, holder, -tonumber(permits or 1))
+  end
+  if object.slots then
+    slots.note_end(object)
   end
   return true
 end
@@ -1174,7 +1335,8 @@ local function look(object)
 end
 local function used_until(object)
   local last = object.count ~= 0 and call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES')[2]
-  return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted)
+  return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted,
+    object.own_pause and object.own_pause.ends or 0)
 end
 local function renew_ttls(object, ends, spare)
   object.kept = math.max(NOW + object.keyttl, ends) + spare
@@ -1194,13 +1356,17 @@ local function keep(object)
   elseif holders == 1 then
     call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
   end
-  local count = holders + object.waiters + (object.kept == math.huge and WEIGHT_OF_ENDLESS or 0)
+  local count = holders + object.waiters + (object.own_pause and 1 or 0)
+    + (object.kept == math.huge and WEIGHT_OF_ENDLESS or 0)
   key_lists.note_use(object, count, not object.done and ends)
 end
 local function has_parent(object)
   return object.used ~= nil or call('HGET', object.parent, 'epoch')
 end
 local function conclude(object)
+  if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
+    limits.save(object)
+  end
   if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
     keep(object)
   end
@@ -1223,7 +1389,7 @@ local function terms_of(object)
 end
 local function open(id, meta)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict')
+    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict', 'limit', 'paused')
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
     ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
@@ -1237,6 +1403,9 @@ local function open(id, meta)
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
+  if m[18] or m[19] or object.parent then
+    limits.load(object, m[18], m[19])
+  end
   if object.cap then
     shares.load(object, m[16], m[4])
   end
@@ -1267,6 +1436,7 @@ local record, set = lib.journal.record, lib.journal.set
 local guest_of, lease_key = lib.names.guest_of, lib.names.lease_key
 local entry_of, expect_end = lib.permits.entry_of, lib.permits.expect_end
 local shares = lib.shares.shares
+local slots = lib.slots.slots
 local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
@@ -1364,12 +1534,16 @@ local function describe_lease(object, ask, permits, moment, claimed)
   local twin = lease_key(object, holder)
   call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(ask, object)),
     'request', ask.id, unpack(owner_fields(ask, claimed)))
+  local named = object.slots and slots.take(object, permits)
+  if named then
+    call('HSET', twin, 'slots', named)
+  end
   if moment ~= math.huge then
     call('PEXPIREAT', twin, ends)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
-  record(object, 'granted', ask.holder, token, count, ends)
+  record(object, 'granted', ask.holder, token, count, ends, '', named)
   return token
 end
 local function grant(object, ask, permits, moment, claimed)
@@ -1392,11 +1566,11 @@ do
   function membership.read(object, holder)
     local key = lease_key(object, holder)
     local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
-      'uid', 'node', 'client', 'shared', 'hold'))
+      'uid', 'node', 'client', 'shared', 'hold', 'slots'))
     local pod, uid = t[6] or t[8], t[7] or t[9]
     return t[1] and {
       object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
-      claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13],
+      claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13], slots = t[14],
       member = not t[12] and member_name(pod, uid, t[10], t[11]),
     } or nil
   end
@@ -1593,7 +1767,7 @@ local function order_of(request)
 end
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
-    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work')
+    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format')
   if not r[1] then
     return nil
   end
@@ -1601,7 +1775,7 @@ local function read_request(id)
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
     look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
-    work = r[18] or '',
+    work = r[18] or '', format = r[19],
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -1678,19 +1852,25 @@ local function mentions(request, object)
   end
   return false
 end
-local function skip(object, holder)
+local function is_too_old(object, request)
+  return object.slots and not request.format and not is_parked(request.id)
+end
+local function skip(object, holder, why)
   leave_queue(object, holder)
-  record(object, 'abandoned', holder, '', '', '')
+  record(object, why and 'ejected' or 'abandoned', holder, '', '', why)
   object.skipped = object.skipped + 1
 end
 local function request_of(object, holder)
   local id = call('HGET', object.waiting, holder)
   local request = id and read_request(id)
   local is_known = request and mentions(request, object)
-  if is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
+  local why = is_known and is_too_old(object, request) and 'its client is too old for slots: upgrade it'
+  if why then
+    try('HSET', request_key(id), 'cancelled', '1')
+  elseif is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
     return request
   end
-  skip(object, holder)
+  skip(object, holder, why)
   for _, item in ipairs(is_known and request.items or {}) do
     local other = object_named(item.id)
     local entry = entry_of(other, request)
@@ -1721,7 +1901,7 @@ local function promote(object)
   end
 end
 lib.requests = {confirm=confirm, followers_of=followers_of, forget_waiter=forget_waiter, gone_from=gone_from,
-  invite_back=invite_back, leave_queue=leave_queue, order_of=order_of, promote=promote,
+  invite_back=invite_back, is_too_old=is_too_old, leave_queue=leave_queue, order_of=order_of, promote=promote,
   read_request=read_request, request_of=request_of, wake_followers=wake_followers}
 end
 do
@@ -1926,7 +2106,8 @@ local newest = lib.newest.newest
 local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib.permits.entry_of,
   lib.permits.expect_end, lib.permits.fits, lib.permits.is_too_large, lib.permits.object_named,
   lib.permits.terms_of
-local leave_queue, order_of, promote = lib.requests.leave_queue, lib.requests.order_of, lib.requests.promote
+local is_too_old, leave_queue, order_of, promote = lib.requests.is_too_old, lib.requests.leave_queue,
+  lib.requests.order_of, lib.requests.promote
 local shares = lib.shares.shares
 local function narrowest_first(request)
   local items = {}
@@ -1997,7 +2178,8 @@ end
 local function is_capped(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
+    if object.pause
+      or object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
       return true
     end
   end
@@ -2018,7 +2200,7 @@ local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
     if not object.epoch or object.done or is_too_large(object, item.permits)
-      or newest.supersedes(object, request.time) then
+      or newest.supersedes(object, request.time) or is_too_old(object, request) then
       return object
     end
     local holder = entry_of(object, request)
@@ -2097,7 +2279,7 @@ local function admit(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
     local ttl = ttl_for(request, object)
-    must_ask = must_ask or object.window or object.conflict == 'Replace'
+    must_ask = must_ask or object.window or object.conflict == 'Replace' or object.slots
     leave_queue(object, entry_of(object, request), not mine)
     if #request.items > 1 then
       key_lists.unwant(object, request.id)
@@ -2121,7 +2303,7 @@ local function admit(request)
     call('UNLINK', request_key(request.id), wake_key(request.id))
     CALLER_TOKENS = tokens
   elseif must_ask then
-    wake(request.id, 'look') -- a start counts from the call that confirms it, and a holder may be replaced before
+    wake(request.id, 'look')
   else
     wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))
   end
@@ -2139,7 +2321,7 @@ local function open_others(object, rank)
 end
 local function serve_queue(object)
   local rank, passed, bypassed, progress = 0, {}, 0, false
-  while in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
+  while not object.pause and in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
     local request, at = next_contender(object, rank, passed)
     if not request then
       break
@@ -2195,6 +2377,9 @@ local function next_moment(object)
     return NOW -- the next call continues
   end
   local moment = math.min(next_expiry(object), object.resumes or math.huge)
+  if object.pause then
+    return math.min(moment, object.pause.ends, (object.own_pause or object.pause).ends)
+  end
   if object.waiters > 0 and in_use(object) < object.permits then
     local first = call('ZRANGE', object.ageing, 0, 0, 'WITHSCORES')
     if first[2] then
@@ -2284,12 +2469,14 @@ local record, save, set, wake = lib.journal.record, lib.journal.save, lib.journa
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
 local guest_of, lease_key = lib.names.guest_of, lib.names.lease_key
+local pauses = lib.pauses.pauses
 local drop_lease, entry_of, is_too_large, object_named, object_of_key = lib.permits.drop_lease,
   lib.permits.entry_of, lib.permits.is_too_large, lib.permits.object_named, lib.permits.object_of_key
 local leave_queue, order_of, read_request, request_of = lib.requests.leave_queue, lib.requests.order_of,
   lib.requests.read_request, lib.requests.request_of
 local next_epoch, recall, remember = lib.retries.next_epoch, lib.retries.recall, lib.retries.remember
 local shares = lib.shares.shares
+local slots = lib.slots.slots
 local lifecycle = {}
 do
   local BATCH = 500
@@ -2336,11 +2523,11 @@ do
     if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
       return false
     end
-    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, 'shared', 'latest')
+    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, 'shared', 'latest', 'paused')
     call('UNLINK', object.meta)
     call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
       unpack(object.window and {'window', text(object.window)} or {}))
-    for i, field in ipairs({'shared', 'latest'}) do
+    for i, field in ipairs({'shared', 'latest', 'paused'}) do
       if kept[i] then
         call('HSET', object.meta, field, kept[i])
       end
@@ -2367,7 +2554,8 @@ do
     else
       lifecycle.drop_leases(object)
       call('UNLINK', object.leases, object.weights)
-      call('HDEL', object.meta, 'former', 'latest')
+      call('HDEL', object.meta, 'former', 'latest', 'paused')
+      pauses.load(object, false)
       object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
     end
     object.epoch = next_epoch(object)
@@ -2398,6 +2586,7 @@ do
     remember(object, 'last-epoch', object.epoch)
     remember(object, 'last-token', text(object.token))
     object.epoch, object.keyed, object.done, object.permits, object.fields = false, false, false, 0, {}
+    pauses.load(object, false)
   end
   function lifecycle.end_ttls(object)
     for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
@@ -2459,6 +2648,7 @@ do
       labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
       bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7), window = lifecycle.optional(8, 'window'),
       cap = lifecycle.optional(9, 'cap'), conflict = ARGV[10] ~= '' and ARGV[10] or nil,
+      slots = ARGV[11] ~= '' and ARGV[11] or nil, overrides = ARGV[12] ~= '' and ARGV[12] or nil,
     }
   end
   function lifecycle.optional(i, name)
@@ -2481,6 +2671,11 @@ do
     if object.conflict and not spec.conflict then
       call('HDEL', object.meta, 'conflict', 'latest')
     end
+    if not object.parent and not spec.overrides then
+      call('HDEL', object.meta, 'overrides')
+    end
+    slots.define(object, spec.slots)
+    object.is_hidden = false
     if (not object.cap) ~= (not spec.cap) then
       shares.forget(object)
     end
@@ -2536,9 +2731,9 @@ local function acquire_shortcut(meta, args)
     return nil
   end
   local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap',
-    'conflict')
+    'conflict', 'limit')
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11]
+  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11] or m[12]
     or call('HLEN', prefix .. 'request:' .. id) > 0 then
     return nil
   end
@@ -2572,9 +2767,9 @@ local function release_shortcut(meta, args)
   if not prefix or #args < 5 then
     return nil
   end
-  local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap')
+  local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap', 'limit')
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] then
+  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] or m[8] then
     return nil
   end
   local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]
@@ -2712,7 +2907,7 @@ local function renew(object, holder, token, asked, member)
   if not lease.claimed then
     call('HINCRBY', object.meta, 'renewals', 1)
   end
-  return {'renewed', -1, lease.token, until_moment(moment), lease.permits},
+  return {'renewed', -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil},
     lease.claimed and moment >= object.expiry_before
 end
 operation('permit_renew', FREES, function()
@@ -2825,6 +3020,7 @@ local read_fields = lib.journal.read_fields
 local append_listeners, listening = lib.listeners.append_listeners, lib.listeners.listening
 local membership = lib.membership.membership
 local lease_key = lib.names.lease_key
+local pauses = lib.pauses.pauses
 local object_for = lib.permit_lifecycle.object_for
 local in_use = lib.permits.in_use
 local followers_of, request_of = lib.requests.followers_of, lib.requests.request_of
@@ -2840,11 +3036,12 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid'))
+      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots'))
     t[5], t[6] = t[12] or t[5], t[13] or t[6]
     t[11] = t[11] and table.concat(membership.list(lease_key(object, rows[i])), '\n')
     append(reply, {rows[i], rows[i + 1]})
-    for field = 1, 11 do
+    t[12] = t[14]
+    for field = 1, 12 do
       reply[#reply + 1] = t[field] or ''
     end
   end
@@ -2910,6 +3107,7 @@ operation('permit_read', FREES, function()
     object.window and 0 or call('ZCARD', object.leases), call('ZCARD', object.queue), #fields / 2,
   }
   append(reply, fields)
+  append(reply, {pauses.both(object)})
   append_holders(reply, object, object.window and 0 or holders_limit)
   reply[#reply + 1] = #waiters / 7
   append(reply, waiters)
@@ -3035,7 +3233,7 @@ local function objection(ask, item)
     return 'superseded'
   elseif membership.is_crowded(item.lease, ask.member) then
     return 'crowded'
-  elseif more ~= 0 and is_fixed(object) then
+  elseif more ~= 0 and (is_fixed(object) or object.slots or item.lease.slots) then -- a slot's tokens must grow
     return 'fixed'
   elseif more > 0 and is_uninvited(ask.holder) then
     return 'uninvited'
@@ -3235,7 +3433,7 @@ local function keep_request(ask)
     local pod, uid = pod_fields(ask.holder)
     call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
       'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
-      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, unpack(optional_fields(ask)))
+      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, 'format', '4', unpack(optional_fields(ask)))
     known = ask
   else
     local probe = call('HGET', key, 'probe')
@@ -3410,8 +3608,8 @@ local MAKES, keys = lib.keys.MAKES, lib.keys.keys
 local add_lease, describe_lease, grant, moment_for = lib.leases.add_lease, lib.leases.describe_lease,
   lib.leases.grant, lib.leases.moment_for
 local member_name = lib.member_lists.member_name
-local is_parked, namespace_of, request_key = lib.names.is_parked, lib.names.namespace_of,
-  lib.names.request_key
+local is_parked, lease_key, namespace_of, request_key = lib.names.is_parked, lib.names.lease_key,
+  lib.names.namespace_of, lib.names.request_key
 local lifecycle = lib.permit_lifecycle.lifecycle
 local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named =
   lib.permits.STARTED, lib.permits.check_count, lib.permits.conclude, lib.permits.entry_of, lib.permits.fits,
@@ -3479,7 +3677,7 @@ local function grant_at_once(asked)
   local permits, object = asked.items[1].permits, asked.items[1].object
   if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
     or is_parked(asked.id) or asked.is_cancelled or asked.is_known or asked.hold or object.conflict
-    or is_uninvited(asked.holder) then
+    or object.slots or is_uninvited(asked.holder) then
     return nil
   end
   local moment = moment_for(asked, object)
@@ -3634,7 +3832,8 @@ local function decide(asked)
   if contested then
     return 'superseded', contested
   end
-  local busy = absent or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
+  local busy = absent or first_item(asked, function(item) return item.object.pause end)
+    or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
     or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
   if busy and asked.mode == 'try' then
     call('HINCRBY', busy.meta, 'refusals', 1)
@@ -3712,8 +3911,9 @@ local function retry_after(asked)
     if object.window and object.permits > 0 then
       moment = math.max(moment, turn_at(object, asked.holder, item.permits))
     end
+    moment = math.max(moment, object.pause and object.pause.ends or 0)
   end
-  return moment > NOW and until_moment(moment) or nil
+  return moment > NOW and moment < math.huge and until_moment(moment) or nil
 end
 local function granted(asked, object)
   local reply = {'granted', -1, object.id, 1, 0, in_use(object), object.permits}
@@ -3721,6 +3921,11 @@ local function granted(asked, object)
     reply[2] = item.object.conflict == 'Replace' and STOP_CHECK or reply[2]
     reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
     reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
+  end
+  if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
+    for _, item in ipairs(asked.items) do
+      reply[#reply + 1] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+    end
   end
   return reply
 end
@@ -3759,6 +3964,10 @@ operation('permit_acquire', GROWS, function()
     reply[9], reply[10], reply[11], reply[12] = -1, 0, 0, winner
   elseif object.cap then
     reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
+  end
+  if object.pause and not winner then
+    reply[9], reply[10], reply[11] = reply[9] or -1, reply[10] or 0, reply[11] or 0
+    reply[12], reply[13] = '', object.pause.stored
   end
   return reply
 end, acquire_shortcut)
@@ -3910,16 +4119,19 @@ local object_of_key = lib.permits.object_of_key
 local function changes_kind(object, spec)
   return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
 end
-local function differs(object, spec)
-  if changes_kind(object, spec) or object.cap and not spec.cap or object.conflict and not spec.conflict then
-    return true
+local function stored(object, field)
+  if field == 'permits' then
+    return text(object.permits)
   end
-  for field, value in pairs(spec) do
-    if call('HGET', object.meta, field) ~= value then
+  return (field ~= 'slots' or object.slots) and call('HGET', object.meta, field) or false
+end
+local function differs(object, spec)
+  for _, field in ipairs({'labels', 'keyttl', 'slots', 'overrides', unpack(lifecycle.fields)}) do
+    if stored(object, field) ~= (spec[field] or false) then
       return true
     end
   end
-  return false
+  return changes_kind(object, spec)
 end
 local function write(object, owner, spec, event)
   keys.adapt(object, spec)
@@ -4051,6 +4263,62 @@ end)
 end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
+local MAKES, keys = lib.keys.MAKES, lib.keys.keys
+local moment_after = lib.leases.moment_after
+local pauses = lib.pauses.pauses
+local lifecycle = lib.permit_lifecycle.lifecycle
+local object_of_key = lib.permits.object_of_key
+local recall, remember = lib.retries.recall, lib.retries.remember
+operation('permit_pause', GROWS, function()
+  local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
+  local object = object_of_key()
+  keys.follow(object, object.parent and MAKES, lifecycle)
+  if object.epoch and not recall(object, request) then
+    remember(object, request, 'paused')
+    pauses.begin(object, end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4])
+  end
+  finish()
+  return {object.epoch and 'paused' or 'absent', until_moment(next_moment(object)), text(NOW), pauses.both(object)}
+end)
+end
+do
+local finish, next_moment = lib.finish.finish, lib.finish.next_moment
+local wake = lib.journal.wake
+local key_lists = lib.key_lists.key_lists
+local pauses = lib.pauses.pauses
+local object_for = lib.permit_lifecycle.object_for
+local recall, remember = lib.retries.recall, lib.retries.remember
+local WOKEN_OF_KEY = 3
+local function wake_keys(object)
+  for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
+    local meta = object.meta .. '/' .. key
+    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, WOKEN_OF_KEY) or {}) do
+      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
+      if request then
+        wake(request, 'look')
+      end
+    end
+  end
+end
+operation('permit_resume', FREES, function()
+  local request, object = ARGV[1], object_for()
+  local code = recall(object, request)
+  if not code and not object.epoch then
+    code = object.inherited and object.inherited.version and 'unchanged' or 'absent'
+  elseif not code then
+    code = object.own_pause and 'resumed' or 'unchanged'
+    remember(object, request, code)
+    pauses.remove(object, object.own_pause and ARGV[2])
+    if code == 'resumed' and object.keyed and not object.parent then
+      wake_keys(object)
+    end
+  end
+  finish()
+  return {code, until_moment(next_moment(object)), text(NOW), pauses.both(object)}
+end)
+end
+do
+local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local pod_fields = lib.guests.pod_fields
 local holds = lib.holds.holds
 local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
@@ -4060,24 +4328,26 @@ local add_lease, moment_after, set_permits = lib.leases.add_lease, lib.leases.mo
 local MEMBER, MEMBERS_LIMIT, member_name = lib.member_lists.MEMBER, lib.member_lists.MEMBERS_LIMIT,
   lib.member_lists.member_name
 local lease_key = lib.names.lease_key
+local pauses = lib.pauses.pauses
 local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
 local in_use = lib.permits.in_use
 local leave_queue = lib.requests.leave_queue
 local restore = lib.restore.restore
 local recall = lib.retries.recall
-local ROW = 11
+local ROW = 12
 local function read_arguments()
   local lost = {
-    spec = lifecycle.read_spec(), within = ARGV[11], epoch = text(whole(12, 'epoch', 0)),
-    created = text(whole(13, 'created', 0)), done = whole(14, 'done', 0), executor = ARGV[15], result = ARGV[16],
-    pause = whole(17, 'pause', 0), latest = ARGV[18], leases = {},
+    spec = lifecycle.read_spec(), within = ARGV[13], epoch = text(whole(14, 'epoch', 0)),
+    created = text(whole(15, 'created', 0)), done = whole(16, 'done', 0), executor = ARGV[17], result = ARGV[18],
+    delay = whole(19, 'delay', 0), latest = ARGV[20], paused = ARGV[21], leases = {},
   }
   lost.spec.owner = ARGV[1]
-  for i = 19, #ARGV, ROW do
+  for i = 22, #ARGV, ROW do
     lost.leases[#lost.leases + 1] = {
       holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
       since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
       node = ARGV[i + 7], client = ARGV[i + 8], hold = whole(i + 9, 'hold', 0, 1) == 1, members = ARGV[i + 10],
+      slots = ARGV[i + 11] ~= '' and ARGV[i + 11],
     }
   end
   return lost
@@ -4122,6 +4392,9 @@ local function bring_back(object, lease)
   if lease.client ~= '' then
     call('HSET', twin, 'client', lease.client)
   end
+  if lease.slots then
+    call('HSET', twin, 'slots', lease.slots)
+  end
   for _, member in ipairs(lease.left or {}) do
     call('HSET', twin, 'shared', '1', MEMBER .. member, end_of(moment))
   end
@@ -4147,9 +4420,12 @@ local function revive(object, lost)
   keys.list_restored(object, lost.spec, lost.within)
   lifecycle.write_spec(object, lost.spec)
   call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
-  local pause = math.max(lost.pause, object.keyed and object.window or 0)
-  if pause > 0 then
-    set(object, 'resumes', text(NOW + pause))
+  local delay = math.max(lost.delay, object.keyed and object.window or 0)
+  pauses.begin(object, lost.paused)
+  if delay > 0 and object.slots then
+    pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
+  elseif delay > 0 then
+    set(object, 'resumes', text(NOW + delay))
   end
   if lost.latest ~= '' then
     set(object, 'latest', lost.latest)

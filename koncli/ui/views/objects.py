@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any, Final
 
-from koncli.output.tables import event_facts, labels_text
+from koncli.output.tables import event_facts, labels_text, pause_fields
 from koncli.output.views import view_of
 from koncli.ui.views.load import chart
 from koncli.ui.views.shares import glance, share_of
@@ -71,6 +71,7 @@ def _fields(status: Status) -> list[tuple[str, str]]:
     """Return the fields of `koncli status`, without those that the page shows elsewhere."""
     pairs = [
         *view_of(Kind(status.kind)).fields(status),
+        *pause_fields(status),
         ("Managed with", "koncli" if status.owner == "cli" else "kubectl"),
         ("Labels", labels_text(status.labels)),
     ]
@@ -86,7 +87,7 @@ def _facts(ref: ObjectRef, event: Event) -> str:
 def _holders(status: Status | None) -> list[tuple[Any, str]]:
     if not isinstance(status, PermitStatus):
         return []
-    return [(each, amount(status.kind, each.permits, each.mode)) for each in status.holders[:ROWS_SHOWN]]
+    return [(each, amount(status.kind, each.permits, each.mode, each.slots)) for each in status.holders[:ROWS_SHOWN]]
 
 
 def _with_failures(

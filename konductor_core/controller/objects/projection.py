@@ -14,6 +14,7 @@ from konductor_core.models.crd_schema import LEFT_OUT
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.lease import LeaseStatus
 from konductor_core.models.once import OnceStatus
+from konductor_core.models.pauses import Pause
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
@@ -122,7 +123,7 @@ def _keys(keys: KeysStatus, room: int) -> dict[str, Any]:
     """Return the fields that list the keys of an object, each with what can be restored of it."""
     rows = []
     for status in sorted(keys.statuses, key=lambda each: (each.created_ms, each.key), reverse=True):
-        left_out = _NOT_OF_KEYS | status.spec.to_dict().keys()
+        left_out = _NOT_OF_KEYS | status.spec.to_dict().keys() - {"permits"}  # an override may change them
         row = {name: value for name, value in _document(status, {}, room).items() if name not in left_out}
         for holder in row.get("holders", ()):
             holder.pop("expires", None)  # every renewal changes it
@@ -190,6 +191,10 @@ def _conditions(status: Status) -> list[_Condition]:
             return _barrier_conditions(status)
         case GateStatus():
             return _gate_conditions(status)
+        case PermitStatus(pause=Pause() as pause):
+            end = f"until {rfc3339(pause.until_ms)}" if pause.until_ms else "until it is resumed"
+            message = f"Paused {end} by {pause.by}" + (f": {pause.reason}" if pause.reason else ".")
+            return [_Condition("Available", holds=False, reason="Paused", message=message)]
         case SemaphoreStatus():
             free = f"{status.available} of {status.spec.permits} permits are free."
             return [_Condition("Available", holds=status.available > 0, reason=status.phase, message=free)]

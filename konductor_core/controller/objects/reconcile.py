@@ -177,6 +177,8 @@ class Reconciler:
             return None
         more_events = await self._events.write(resource, status)
         next_change_ms = status.next_change_ms if keys is None else keys.next_change_ms
+        if keys is not None and next_change_ms < 0 and getattr(status, "pause", None):
+            next_change_ms = status.next_change_ms
         change = None if next_change_ms < 0 else next_change_ms / 1000 + EXPIRY_MARGIN
         return min((each for each in (change, more_events) if each is not None), default=None)
 

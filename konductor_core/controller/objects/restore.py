@@ -25,9 +25,9 @@ from konductor_core.flows.restore import (
     RecoveredPermits,
     RecoveredWaitGroup,
 )
-from konductor_core.models import BarrierSpec, Check, GateSpec, LockSpec, SemaphoreSpec, WaitGroupSpec
+from konductor_core.models import BarrierSpec, Check, GateSpec, LockSpec, Pause, SemaphoreSpec, WaitGroupSpec
 from konductor_core.pods.annotations import ENABLED_LABEL
-from konductor_core.values.durations import to_ms, to_text
+from konductor_core.values.durations import DEFAULT_TTL, to_ms, to_text
 from konductor_core.values.members import member_name
 from konductor_core.values.process import Owner
 
@@ -49,6 +49,8 @@ INTERVAL: Final = 2.0
 """Seconds between checks of the markers: well below the time for which holders try to renew."""
 CLEAN_UP_EVERY: Final = 15
 """Checks of the markers between two checks for deleted namespaces."""
+
+_USES: Final = ("holdersTotal", "waiting", "listening")
 
 
 class Restore:
@@ -191,7 +193,7 @@ def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState
         return None, ""
     epoch, created_ms, keys = status["epoch"], moment_ms(status["createdAt"]), status.get("keys") or []
     if isinstance(spec, SemaphoreSpec | LockSpec):
-        listed = sum(bool(each.get("holdersTotal") or each.get("waiting") or each.get("listening")) for each in keys)
+        listed = sum(any(map(row.get, _USES)) or _pause(row, row["key"]) is not None for row in keys)
         missing, pause_ms, losses = int(status.get("keysBusy", 0)) - listed, 0, ""
         if missing > 0:
             pause_ms = to_ms(status.get("longestTTL", spec.ttl_ms / 1000))
@@ -199,7 +201,7 @@ def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState
                 f"its status did not list {missing} of {missing + listed} keys in use: it grants nothing for "
                 f"{to_text(pause_ms)}, the longest TTL of their leases"
             )
-        return RecoveredPermits(epoch, created_ms, pause_ms=pause_ms), losses
+        return RecoveredPermits(epoch, created_ms, pause_ms=pause_ms, pause=_pause(status, "")), losses
     missing = int(status.get("keysTotal", 0)) - len(keys)
     losses = f"{missing} of its {missing + len(keys)} keys, which its status did not list, are lost"
     state: RecoveredState = RecoveredBarrier(epoch, created_ms, "Waiting")
@@ -224,11 +226,16 @@ def _permits(status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec) -> tuple
             client=each.get("client", ""),
             is_hold=each.get("hold", False),
             members=tuple(map(_member, each.get("members") or [])),
+            slots=tuple(each.get("slots") or ()),
         )
         for each in status.get("holders") or []
     )
     missing = int(status.get("holdersTotal", 0)) - len(leases)
     losses = f"{missing} of its {missing + len(leases)} leases, which its status did not list, have ended"
+    pause_ms = 0
+    if missing > 0 and isinstance(spec, SemaphoreSpec) and spec.slots:
+        pause_ms = max(spec.ttl_ms, *(lease.ttl_ms for lease in leases), 0) or DEFAULT_TTL
+        losses += f": their slots are not known, so it is paused for {to_text(pause_ms)}"
     stops = next((str(int(each["token"])) for each in status.get("holders") or [] if "supersededBy" in each), "")
     state = RecoveredPermits(
         status["epoch"],
@@ -237,9 +244,20 @@ def _permits(status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec) -> tuple
         done_ms=_moment(status, "doneAt"),
         executor=status.get("completedBy", ""),
         result=status.get("result", ""),
+        pause_ms=pause_ms,
+        pause=_pause(status, status.get("key", "")),
         newest=str(Newest(_moment(status, "newestAt"), status.get("newestUid", ""), stops, status.get("newest", ""))),
     )
     return state, losses if missing > 0 else ""
+
+
+def _pause(status: Mapping[str, Any], key: str) -> Pause | None:
+    """Return the pause of a key, or with an empty key that of the whole object."""
+    for pause in status.get("pauses") or []:
+        if pause.get("key", "") == key:
+            since_ms, until_ms = _moment(pause, "since"), _moment(pause, "until") or None
+            return Pause(reason=pause.get("reason", ""), by=pause.get("by", ""), since_ms=since_ms, until_ms=until_ms)
+    return None
 
 
 def _member(member: Mapping[str, str]) -> str:

@@ -10,7 +10,8 @@ import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
+from konductor_core.explain.graph import is_paused
+from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, WaitGroupStatus
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -29,7 +30,7 @@ PATIENT: Final = frozenset({Kind.LEASE})
 class _Wait:
     """The waits for one object, with moments of the clock. `progress` changes whenever the object makes some.
 
-    `paused` is true at a semaphore without permits: nothing can progress there, and that is on purpose.
+    `paused` is true during a pause and without permits: nothing can progress then, and that is on purpose.
     """
 
     progress: tuple[object, ...]
@@ -61,8 +62,7 @@ class Stalls:
             progressed = now - _age(status, _last_progress(status))
         else:
             progressed = before.progressed if before.progress == progress else now
-        paused = isinstance(status, SemaphoreStatus) and not status.spec.permits
-        self._waits[key] = _Wait(progress, since, progressed, paused)
+        self._waits[key] = _Wait(progress, since, progressed, is_paused(status))
 
     def note_undefined(self, namespace: str, waited: Mapping[ObjectRef, float]) -> None:
         """Take over the objects of a namespace that do not exist, and for how many seconds each was waited for."""

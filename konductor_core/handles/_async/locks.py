@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from konductor_core import models
 from konductor_core.errors import Unavailable
+from konductor_core.handles._async.pauses import AsyncPausable
 from konductor_core.handles._async.permits import AsyncGuardedHandle, AsyncPermitHandle
 from konductor_core.handles.async_lease import AsyncGuard, acquiring, serve_until_lost
 from konductor_core.handles.caller import keying, lease_ttl_ms
@@ -112,7 +113,7 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         return cast("MutexStatus", await super().status())
 
 
-class AsyncRWMutex(AsyncLockHandle):
+class AsyncRWMutex(AsyncLockHandle, AsyncPausable):
     """A lock that many readers or one writer have at a time."""
 
     kind = Kind.RWMUTEX

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 from konductor_core import flows, models
 from konductor_core.flows.permits import Hold
 from konductor_core.handles._async.base import AsyncHandle
+from konductor_core.handles._async.pauses import AsyncPausable
 from konductor_core.handles.async_lease import (
     AsyncGuard,
     AsyncGuarded,
@@ -24,7 +25,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_count, check_holder
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
     from typing import Unpack
 
     from konductor_core.flows.objects import Defined
@@ -190,7 +191,7 @@ class AsyncPermitHandle(AsyncHandle):
         return await self._run(flows.snapshots.read_permits)
 
 
-class AsyncGuardedHandle(AsyncPermitHandle, AsyncGuarded):
+class AsyncGuardedHandle(AsyncPermitHandle, AsyncPausable, AsyncGuarded):
     """An object that an `async with` block can hold: one permit, renewed until the end of the block."""
 
     def guard(self, **options: Unpack[AsyncGuardOptions]) -> AsyncGuard:
@@ -208,13 +209,15 @@ class AsyncSemaphore(AsyncGuardedHandle):
 
     async def define(
         self,
-        permits: int,
+        permits: int | None = None,
         ttl: Duration | None = None,
         policy: Policy = "Strict",
         max_bypass: Duration | None = None,
         *,
         window: Duration | None = None,
         max_per_namespace: int | None = None,
+        slots: Sequence[str] = (),
+        overrides: Mapping[str, int] | None = None,
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
@@ -223,10 +226,12 @@ class AsyncSemaphore(AsyncGuardedHandle):
         """Create the semaphore, or update it.
 
         With a `window`, it grants at most `permits` in any time of that length. No namespace uses more than
-        `max_per_namespace`. A `keyed` one has a state for each key, forgotten `key_ttl` after its last use. Raises
+        `max_per_namespace`. `slots` names the permits, and is their default number. A `keyed` one has a state for each
+        key, forgotten `key_ttl` after its last use; `overrides` maps keys to other numbers of permits. Raises
         `InvalidInput`, `Owned`.
         """
         given: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
+        given |= {"slots": slots, "overrides": tuple(models.Override(*pair) for pair in dict(overrides or {}).items())}
         if ttl is not None:
             given["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
         if max_bypass is not None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from konductor_core import models
 from konductor_core.errors import Unavailable
+from konductor_core.handles._sync.pauses import Pausable
 from konductor_core.handles._sync.permits import GuardedHandle, PermitHandle
 from konductor_core.handles.caller import keying, lease_ttl_ms
 from konductor_core.handles.lease import Guard, serve_until_lost
@@ -112,7 +113,7 @@ class Mutex(LockHandle, GuardedHandle):
         return cast("MutexStatus", super().status())
 
 
-class RWMutex(LockHandle):
+class RWMutex(LockHandle, Pausable):
     """A lock that many readers or one writer have at a time."""
 
     kind = Kind.RWMUTEX

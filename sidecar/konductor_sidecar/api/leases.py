@@ -16,6 +16,7 @@ from konductor_sidecar.api.http import Refusal
 
 if TYPE_CHECKING:
     from konductor_core.flows.onces import Completed
+    from konductor_core.flows.pauses import Paused
     from konductor_core.values.identity import ObjectRef
     from konductor_sidecar._async.ledger import AsyncHeld
     from konductor_sidecar.api.documents import Body, Document, Verb
@@ -39,6 +40,8 @@ class Leases:
             **{(kind, "acquire"): self._acquire for kind in LEASED},
             **{(kind, "renew"): self._renew for kind in (*LEASED, Kind.ONCE)},
             **{(kind, "release"): self._release for kind in LEASED},
+            **{(kind, "pause"): self._pause for kind in LEASED},
+            **{(kind, "resume"): self._resume for kind in LEASED},
             (Kind.ONCE, "begin"): self._acquire,
             (Kind.ONCE, "complete"): self._complete,
             (Kind.ONCE, "fail"): self._fail,
@@ -79,6 +82,17 @@ class Leases:
                 hint="others may have held it meanwhile: choose a longer ttl",
             )
         return self._ref(held).to_dict() | {"holder": held.grant.holder, "outcome": str(outcome)}
+
+    async def _pause(self, ref: ObjectRef, body: Body) -> Document:
+        duration, reason, host = body.text("for"), body.text("reason"), self._ledger.host
+        body.done()
+        paused: Paused = await handle(host, ref).pause(duration, reason or "")
+        return ref._replace(namespace=host.namespace).to_dict() | paused.to_dict()
+
+    async def _resume(self, ref: ObjectRef, body: Body) -> Document:
+        body.done()
+        resumed: Paused = await handle(self._ledger.host, ref).resume()
+        return ref._replace(namespace=self._ledger.host.namespace).to_dict() | resumed.to_dict()
 
     async def _complete(self, ref: ObjectRef, body: Body) -> Document:
         result = check_text(body.text("result") or "", "result")
@@ -140,6 +154,8 @@ class Leases:
         document: Document = {**ref.to_dict(), "holder": grant.holder}
         if ref.kind is Kind.SEMAPHORE:
             document["permits"] = grant.permits
+        if grant.slots:
+            document["slots"] = grant.slots.split()
         if ref.kind is Kind.RWMUTEX:
             document["mode"] = mode_of(grant.permits)
         document |= {"token": grant.token, "ttl": to_text(lease.ttl_ms)}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from http import HTTPStatus
+from math import ceil
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import (
@@ -85,6 +86,8 @@ class Routes:
         except KonductorError as error:
             status = _status(error)
             headers = {"Retry-After": "1"} if status == HTTPStatus.SERVICE_UNAVAILABLE else {}
+            if isinstance(error, WouldBlock) and error.retry_after is not None:
+                headers["Retry-After"] = str(ceil(error.retry_after))
             return Reply(status, error.to_dict(), headers)
 
     async def _act(self, request: Request) -> Document:

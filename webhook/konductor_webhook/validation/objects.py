@@ -42,6 +42,7 @@ def check_object(kind: str, document: Json, old: Json) -> tuple[str, ...]:
         found += _ttl(spec.ttl_ms, before.ttl_ms if isinstance(before, LEASED) else None)
     if isinstance(spec, SemaphoreSpec):
         found += _permits(spec.permits, before.permits if isinstance(before, SemaphoreSpec) else None)
+        found += _slots(spec, mapping(old, "status"), was_named=bool(getattr(before, "slots", ())))
     if isinstance(spec, GateSpec):
         found += _gate(spec, before if isinstance(before, GateSpec) else None, mapping(old, "status").get("verdict"))
     if isinstance(spec, BarrierSpec) and isinstance(before, BarrierSpec):
@@ -124,6 +125,14 @@ def _permits(permits: int, before: int | None) -> list[str]:
         return ["no permits: requests queue until there are some"]
     if before is not None and permits < before:
         return ["permits shrink: permits in use stay held until their holders release them"]
+    return []
+
+
+def _slots(spec: SemaphoreSpec, status: Json, *, was_named: bool) -> list[str]:
+    if spec.slots and not was_named and status.get("holdersTotal"):
+        return ["present holders get no slots, and new ones may get what they use: pause it until they are done"]
+    if 0 < spec.permits < len(spec.slots):
+        return [f"only {spec.permits} of the {len(spec.slots)} slots are used at a time: leave permits out to use all"]
     return []
 
 

@@ -162,6 +162,14 @@ spec:
                       description: The number of permits.
                       type: integer
                       format: int64
+                    slots:
+                      description: The names of its permits, if they have names.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        type: string
+                        pattern: ^[^\s,]+$
+                        maxLength: 128
                     token:
                       description: The fencing token of the grant.
                       type: integer
@@ -297,34 +305,58 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id013
+              pauses: &id013
+                description: The pauses of the object and of the key, the one that ends last first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The paused key; absent if the whole object is paused.
+                      type: string
+                    reason:
+                      description: The reason that was given.
+                      type: string
+                    by:
+                      description: The pod or user that paused it.
+                      type: string
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    until:
+                      description: The end time; absent if it lasts until a resume.
+                      type: string
+                      format: date-time
+              counters: &id014
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              renewals: &id014
+              renewals: &id015
                 description: The number of renewals.
                 type: integer
                 format: int64
-              transitions: &id015
+              transitions: &id016
                 description: The number of changes from one holder to another.
                 type: integer
                 format: int64
-              phase: &id016
+              phase: &id017
                 type: string
                 enum:
                 - Available
                 - Held
-                description: Held while it has a holder, else Available.
-              holder: &id017
+                - Paused
+                description: Held while it has a holder, else Paused or Available.
+              holder: &id018
                 type: string
                 description: The holder; absent if there is none.
-              token: &id018
+              token: &id019
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
-              expires: &id019
+              expires: &id020
                 type: string
                 format: date-time
                 description: The earliest expiry of the lease; absent if it never expires.
@@ -346,13 +378,14 @@ spec:
                     holders: *id010
                     waiters: *id011
                     namespaces: *id012
-                    counters: *id013
-                    renewals: *id014
-                    transitions: *id015
-                    phase: *id016
-                    holder: *id017
-                    token: *id018
-                    expires: *id019
+                    pauses: *id013
+                    counters: *id014
+                    renewals: *id015
+                    transitions: *id016
+                    phase: *id017
+                    holder: *id018
+                    token: *id019
+                    expires: *id020
               keysTotal:
                 type: integer
                 format: int64
@@ -360,7 +393,7 @@ spec:
               keysBusy:
                 type: integer
                 format: int64
-                description: The number of keys that are held or waited for.
+                description: The number of keys that are held, waited for or paused.
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.

@@ -173,6 +173,14 @@ spec:
                       description: The number of permits.
                       type: integer
                       format: int64
+                    slots:
+                      description: The names of its permits, if they have names.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        type: string
+                        pattern: ^[^\s,]+$
+                        maxLength: 128
                     token:
                       description: The fencing token of the grant.
                       type: integer
@@ -308,32 +316,56 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id014
+              pauses: &id014
+                description: The pauses of the object and of the key, the one that ends last first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The paused key; absent if the whole object is paused.
+                      type: string
+                    reason:
+                      description: The reason that was given.
+                      type: string
+                    by:
+                      description: The pod or user that paused it.
+                      type: string
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    until:
+                      description: The end time; absent if it lasts until a resume.
+                      type: string
+                      format: date-time
+              counters: &id015
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              newest: &id015
+              newest: &id016
                 description: With onConflict, the holder of the newest request.
                 type: string
-              newestAt: &id016
+              newestAt: &id017
                 description: The time of its Job, else that of the request.
                 type: string
                 format: date-time
-              newestUid: &id017
+              newestUid: &id018
                 description: The uid of its Job or pod.
                 type: string
-              phase: &id018
+              phase: &id019
                 type: string
                 enum:
                 - Unlocked
                 - Locked
-                description: Locked while it has a holder, else Unlocked.
-              holder: &id019
+                - Paused
+                description: Locked while it has a holder, else Paused or Unlocked.
+              holder: &id020
                 type: string
                 description: The holder; absent if there is none.
-              token: &id020
+              token: &id021
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
@@ -356,13 +388,14 @@ spec:
                     holders: *id011
                     waiters: *id012
                     namespaces: *id013
-                    counters: *id014
-                    newest: *id015
-                    newestAt: *id016
-                    newestUid: *id017
-                    phase: *id018
-                    holder: *id019
-                    token: *id020
+                    pauses: *id014
+                    counters: *id015
+                    newest: *id016
+                    newestAt: *id017
+                    newestUid: *id018
+                    phase: *id019
+                    holder: *id020
+                    token: *id021
               keysTotal:
                 type: integer
                 format: int64
@@ -370,7 +403,7 @@ spec:
               keysBusy:
                 type: integer
                 format: int64
-                description: The number of keys that are held or waited for.
+                description: The number of keys that are held, waited for or paused.
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.

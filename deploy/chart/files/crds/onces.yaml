@@ -149,6 +149,14 @@ spec:
                       description: The number of permits.
                       type: integer
                       format: int64
+                    slots:
+                      description: The names of its permits, if they have names.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        type: string
+                        pattern: ^[^\s,]+$
+                        maxLength: 128
                     token:
                       description: The fencing token of the grant.
                       type: integer
@@ -284,41 +292,64 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id013
+              pauses: &id013
+                description: The pauses of the object and of the key, the one that ends last first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The paused key; absent if the whole object is paused.
+                      type: string
+                    reason:
+                      description: The reason that was given.
+                      type: string
+                    by:
+                      description: The pod or user that paused it.
+                      type: string
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    until:
+                      description: The end time; absent if it lasts until a resume.
+                      type: string
+                      format: date-time
+              counters: &id014
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              completedBy: &id014
+              completedBy: &id015
                 description: The runner that completed it.
                 type: string
-              doneAt: &id015
+              doneAt: &id016
                 description: The time of the completion.
                 type: string
                 format: date-time
-              result: &id016
+              result: &id017
                 description: The result that the runner reported.
                 type: string
-              failures: &id017
+              failures: &id018
                 description: The number of failed runs.
                 type: integer
                 format: int64
-              failedAt: &id018
+              failedAt: &id019
                 description: The time of the last failure.
                 type: string
                 format: date-time
-              failedBy: &id019
+              failedBy: &id020
                 description: The runner that failed last.
                 type: string
-              reason: &id020
+              reason: &id021
                 description: The reason of the failure.
                 type: string
-              listening: &id021
+              listening: &id022
                 description: The number of waiters that would not run it themselves.
                 type: integer
                 format: int64
-              listeners: &id022
+              listeners: &id023
                 description: Waiters that do not run it.
                 type: array
                 items:
@@ -340,14 +371,14 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              phase: &id023
+              phase: &id024
                 type: string
                 enum:
                 - Pending
                 - Running
                 - Done
                 description: Done once completed, Running while a runner has the lease, else Pending.
-              executor: &id024
+              executor: &id025
                 type: string
                 description: The present runner, or the one that completed it; absent without one.
               keys:
@@ -368,18 +399,19 @@ spec:
                     holders: *id010
                     waiters: *id011
                     namespaces: *id012
-                    counters: *id013
-                    completedBy: *id014
-                    doneAt: *id015
-                    result: *id016
-                    failures: *id017
-                    failedAt: *id018
-                    failedBy: *id019
-                    reason: *id020
-                    listening: *id021
-                    listeners: *id022
-                    phase: *id023
-                    executor: *id024
+                    pauses: *id013
+                    counters: *id014
+                    completedBy: *id015
+                    doneAt: *id016
+                    result: *id017
+                    failures: *id018
+                    failedAt: *id019
+                    failedBy: *id020
+                    reason: *id021
+                    listening: *id022
+                    listeners: *id023
+                    phase: *id024
+                    executor: *id025
               keysTotal:
                 type: integer
                 format: int64
@@ -387,7 +419,7 @@ spec:
               keysBusy:
                 type: integer
                 format: int64
-                description: The number of keys that are held or waited for.
+                description: The number of keys that are held, waited for or paused.
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.

@@ -156,6 +156,14 @@ spec:
                       description: The number of permits.
                       type: integer
                       format: int64
+                    slots:
+                      description: The names of its permits, if they have names.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        type: string
+                        pattern: ^[^\s,]+$
+                        maxLength: 128
                     token:
                       description: The fencing token of the grant.
                       type: integer
@@ -291,23 +299,47 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id013
+              pauses: &id013
+                description: The pauses of the object and of the key, the one that ends last first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The paused key; absent if the whole object is paused.
+                      type: string
+                    reason:
+                      description: The reason that was given.
+                      type: string
+                    by:
+                      description: The pod or user that paused it.
+                      type: string
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    until:
+                      description: The end time; absent if it lasts until a resume.
+                      type: string
+                      format: date-time
+              counters: &id014
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              phase: &id014
+              phase: &id015
                 type: string
                 enum:
                 - Unlocked
                 - ReadLocked
                 - WriteLocked
-                description: WriteLocked with a writer, ReadLocked with readers.
-              writer: &id015
+                - Paused
+                description: WriteLocked with a writer, ReadLocked with readers, else Paused or Unlocked.
+              writer: &id016
                 type: string
                 description: The writer; absent if there is none.
-              readers: &id016
+              readers: &id017
                 type: integer
                 format: int64
                 description: The number of readers.
@@ -329,10 +361,11 @@ spec:
                     holders: *id010
                     waiters: *id011
                     namespaces: *id012
-                    counters: *id013
-                    phase: *id014
-                    writer: *id015
-                    readers: *id016
+                    pauses: *id013
+                    counters: *id014
+                    phase: *id015
+                    writer: *id016
+                    readers: *id017
               keysTotal:
                 type: integer
                 format: int64
@@ -340,7 +373,7 @@ spec:
               keysBusy:
                 type: integer
                 format: int64
-                description: The number of keys that are held or waited for.
+                description: The number of keys that are held, waited for or paused.
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.

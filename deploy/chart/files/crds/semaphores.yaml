@@ -28,7 +28,7 @@ spec:
     additionalPrinterColumns:
     - name: Permits
       type: integer
-      jsonPath: .spec.permits
+      jsonPath: .status.permits
     - name: In-Use
       type: integer
       jsonPath: .status.inUse
@@ -66,7 +66,7 @@ spec:
             description: The desired state.
             properties:
               permits:
-                description: The number of permits; 0 pauses the semaphore.
+                description: The number of permits; by default that of the slots. With 0, requests queue.
                 type: integer
                 format: int64
                 minimum: 0
@@ -105,6 +105,38 @@ spec:
                 format: int64
                 minimum: 1
                 maximum: 1000000
+              slots:
+                description: Names for the permits, such as databases. Each holder learns its own.
+                type: array
+                maxItems: 256
+                x-kubernetes-list-type: set
+                items: &id001
+                  type: string
+                  pattern: ^[^\s,]+$
+                  maxLength: 128
+              overrides:
+                description: Other numbers of permits for single keys.
+                type: array
+                maxItems: 256
+                x-kubernetes-list-type: map
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The exact key, without %XX escapes.
+                      type: string
+                      maxLength: 1024
+                    permits:
+                      description: The number of permits of this key.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                      maximum: 1000000
+                  required:
+                  - key
+                  - permits
+                x-kubernetes-list-map-keys:
+                - key
               keyed:
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
@@ -115,11 +147,19 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
-            required:
-            - permits
             x-kubernetes-validations:
             - rule: '!has(self.keyTTL) || self.keyed'
               message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
+            - rule: has(self.permits) || has(self.slots) && size(self.slots) > 0
+              message: 'spec.permits is missing: give it a whole number from 0 to 1000000, or name the permits in slots'
+            - rule: '!has(self.slots) || size(self.slots) == 0 || !has(self.permits) || self.permits <= size(self.slots)'
+              message: 'permits exceeds the number of slots: leave permits out, or name more slots'
+            - rule: '!has(self.slots) || size(self.slots) == 0 || !has(self.window)'
+              message: 'slots cannot have a window, because nothing is held in one: use two semaphores in one request'
+            - rule: '!has(self.slots) || size(self.slots) == 0 || !self.keyed'
+              message: 'slots cannot be keyed, because each key would hand out the same ones: use two semaphores in one request'
+            - rule: '!has(self.overrides) || size(self.overrides) == 0 || self.keyed'
+              message: 'overrides are for keyed semaphores only: set keyed, or leave overrides out'
             - rule: '!has(self.ttl) || self.ttl.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
               message: 'ttl must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for 1d,
                 168h for 1w'
@@ -149,59 +189,86 @@ spec:
             type: object
             description: The state that the controller observed last.
             properties:
-              key: &id001
+              key: &id002
                 description: For a keyed object, the key that this status describes.
                 type: string
-              epoch: &id002
+              epoch: &id003
                 description: The epoch of the object. A new epoch starts with nothing held and nothing arrived.
                 type: string
-              createdAt: &id003
+              createdAt: &id004
                 description: The time at which this epoch began.
                 type: string
                 format: date-time
-              permits: &id004
-                description: The number of permits; 0 pauses the semaphore.
+              permits: &id005
+                description: The number of permits; by default that of the slots. With 0, requests queue.
                 type: integer
                 format: int64
-              ttl: &id005
+              ttl: &id006
                 description: The TTL of a lease unless it is renewed; 0 means until it is released.
                 type: string
-              policy: &id006
+              policy: &id007
                 description: Strict serves requests in order. With Backfill, smaller requests may pass a larger one that does
                   not fit.
                 type: string
                 enum:
                 - Strict
                 - Backfill
-              maxBypass: &id007
+              maxBypass: &id008
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
                   forever is no limit.
                 type: string
-              window: &id008
+              window: &id009
                 description: 'Rate limit: at most `permits` grants per sliding window of this length. Nothing is renewed or
                   released, and ttl has no effect.'
                 type: string
-              maxPerNamespace: &id009
+              maxPerNamespace: &id010
                 description: The most permits that one namespace uses. Its further requests wait, and those of others pass
                   them.
                 type: integer
                 format: int64
-              keyed: &id010
+              slots: &id011
+                description: Names for the permits, such as databases. Each holder learns its own.
+                type: array
+                x-kubernetes-list-type: set
+                items: *id001
+              overrides: &id012
+                description: Other numbers of permits for single keys.
+                type: array
+                x-kubernetes-list-type: map
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The exact key, without %XX escapes.
+                      type: string
+                      maxLength: 1024
+                    permits:
+                      description: The number of permits of this key.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                      maximum: 1000000
+                  required:
+                  - key
+                  - permits
+                x-kubernetes-list-map-keys:
+                - key
+              keyed: &id013
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
-              keyTTL: &id011
+              keyTTL: &id014
                 description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
                   leases; otherwise 168h.
                 type: string
-              waiting: &id012
+              waiting: &id015
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id013
+              holdersTotal: &id016
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id014
+              holders: &id017
                 description: The holders.
                 type: array
                 items:
@@ -217,6 +284,11 @@ spec:
                       description: The number of permits.
                       type: integer
                       format: int64
+                    slots:
+                      description: The names of its permits, if they have names.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items: *id001
                     token:
                       description: The fencing token of the grant.
                       type: integer
@@ -277,7 +349,7 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
-              waiters: &id015
+              waiters: &id018
                 description: The waiters.
                 type: array
                 items:
@@ -335,7 +407,7 @@ spec:
                           client:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
-              namespaces: &id016
+              namespaces: &id019
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -352,24 +424,47 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              counters: &id017
+              pauses: &id020
+                description: The pauses of the object and of the key, the one that ends last first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The paused key; absent if the whole object is paused.
+                      type: string
+                    reason:
+                      description: The reason that was given.
+                      type: string
+                    by:
+                      description: The pod or user that paused it.
+                      type: string
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    until:
+                      description: The end time; absent if it lasts until a resume.
+                      type: string
+                      format: date-time
+              counters: &id021
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              inUse: &id018
+              inUse: &id022
                 description: The number of permits held, or of those that started within the window.
                 type: integer
                 format: int64
-              phase: &id019
+              phase: &id023
                 type: string
                 enum:
                 - Ready
                 - Full
                 - Paused
-                description: Paused without permits, Full when all are in use, else Ready.
-              available: &id020
+                description: Paused in a pause or without permits, Full when all are in use, else Ready.
+              available: &id024
                 type: integer
                 format: int64
                 description: The number of free permits.
@@ -379,26 +474,29 @@ spec:
                 items:
                   type: object
                   properties:
-                    key: *id001
-                    epoch: *id002
-                    createdAt: *id003
-                    permits: *id004
-                    ttl: *id005
-                    policy: *id006
-                    maxBypass: *id007
-                    window: *id008
-                    maxPerNamespace: *id009
-                    keyed: *id010
-                    keyTTL: *id011
-                    waiting: *id012
-                    holdersTotal: *id013
-                    holders: *id014
-                    waiters: *id015
-                    namespaces: *id016
-                    counters: *id017
-                    inUse: *id018
-                    phase: *id019
-                    available: *id020
+                    key: *id002
+                    epoch: *id003
+                    createdAt: *id004
+                    permits: *id005
+                    ttl: *id006
+                    policy: *id007
+                    maxBypass: *id008
+                    window: *id009
+                    maxPerNamespace: *id010
+                    slots: *id011
+                    overrides: *id012
+                    keyed: *id013
+                    keyTTL: *id014
+                    waiting: *id015
+                    holdersTotal: *id016
+                    holders: *id017
+                    waiters: *id018
+                    namespaces: *id019
+                    pauses: *id020
+                    counters: *id021
+                    inUse: *id022
+                    phase: *id023
+                    available: *id024
               keysTotal:
                 type: integer
                 format: int64
@@ -406,7 +504,7 @@ spec:
               keysBusy:
                 type: integer
                 format: int64
-                description: The number of keys that are held or waited for.
+                description: The number of keys that are held, waited for or paused.
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.

@@ -1,0 +1,46 @@
+"""The work of `create` for all kinds: define an object, and say what that has changed."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from koncli.output.formats import message
+from konductor_core.errors import NotFound, Unreadable, one_line
+
+if TYPE_CHECKING:
+    from koncli.app import App
+    from konductor_core.values.identity import Kind
+
+
+def define(app: App, kind: Kind, name: str, **arguments: Any) -> None:  # noqa: ANN401 - those of the library
+    """Create or update an object. An option that is left out returns to its default, so print each change."""
+    ref = app.ref(kind, name)
+    handle: Any = app.handle(ref, whole=True)
+    before = _settings(handle)
+    action = handle.define(**arguments).action
+    after = _settings(handle) if before and action == "updated" else {}
+    changes = {
+        field: {"from": before.get(field), "to": after.get(field)}
+        for field in after and before | after
+        if before.get(field) != after.get(field)
+    }
+    app.report(ref, f"{ref.id} {action}", {"action": action, **({"changes": changes} if changes else {})})
+    for field, change in changes.items() if app.out.mode in {"text", "wide"} else ():
+        message(f"  {field}: {_shown(change['from'])} -> {_shown(change['to'])}")
+    if changes.get("permits", {}).get("to") == 0:
+        message(f"koncli semaphore pause {name} stops grants for a while, and changes no setting")
+
+
+def _settings(handle: Any) -> dict[str, Any]:  # noqa: ANN401 - each kind has its own class
+    """Return the spec and the labels of an object; nothing if it has none."""
+    with suppress(NotFound, Unreadable):
+        status = handle.status()
+        permits = {"permits": status.spec.permits} if hasattr(status.spec, "slots") else {}
+        return {**permits, **status.spec.to_dict(), "labels": dict(status.labels) or None}
+    return {}
+
+
+def _shown(value: object) -> str:
+    return "not set" if value is None else one_line(value if isinstance(value, str) else json.dumps(value))

@@ -1,0 +1,46 @@
+"""The verbs `pause` and `resume` of semaphores, leases and locks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+import click
+
+from koncli.arguments.parameters import DURATION, name_argument
+
+if TYPE_CHECKING:
+    from koncli.app import App
+    from koncli.arguments.usage import Group
+    from konductor_core.handles._sync.pauses import Pausable
+    from konductor_core.values.identity import Kind
+
+
+def add_pauses(group: Group, kind: Kind, name: str) -> None:
+    """Add `pause` and `resume`. Their examples are about the object `name`."""
+
+    @group.command("pause", example=f"koncli {kind.key} pause {name} --for 30s --reason maintenance")
+    @name_argument(kind)
+    @click.option("--for", "duration", type=DURATION, metavar="DURATION", help="Length; without it, until a resume.")
+    @click.option("--reason", default="", metavar="TEXT", help="Shown in the status, in refusals and by explain.")
+    @click.pass_obj
+    def pause(app: App, name: str, duration: str | None, reason: str) -> None:
+        """Grant nothing for a while. Holders go on, and waiters keep their order.
+
+        Without a key, all keys of a keyed object are paused. Of two pauses, the one that ends later counts.
+        """
+        ref = app.ref(kind, name)
+        paused = cast("Pausable", app.handle(ref)).pause(duration, reason)
+        state = paused.pause.describe(paused.now_ms) if paused.pause else "no longer paused"
+        app.report(ref, f"{ref.id} is {state}", paused.to_dict())
+
+    @group.command("resume", example=f"koncli {kind.key} resume {name}")
+    @name_argument(kind)
+    @click.pass_obj
+    def resume(app: App, name: str) -> None:
+        """End a pause. The pauses of a keyed object and of its keys end separately."""
+        ref = app.ref(kind, name)
+        resumed = cast("Pausable", app.handle(ref)).resume()
+        text = f"{ref.id} resumed" if resumed.action == "resumed" else f"{ref.id} has no pause of its own"
+        if resumed.pause:
+            text += f", but all of {ref.parent.id} is {resumed.pause.describe(resumed.now_ms)}"
+        app.report(ref, text, resumed.to_dict())

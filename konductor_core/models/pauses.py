@@ -1,0 +1,46 @@
+"""The pause of an object that grants permits."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from konductor_core.errors import one_line
+from konductor_core.models.base import Model, moment, text
+from konductor_core.values.durations import about
+
+__all__ = ["Pause"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pause(Model):
+    """While it lasts, nothing is granted. With an `until_ms` of None it lasts until a resume."""
+
+    key: str = field(default="", metadata=text("The paused key; absent if the whole object is paused.", sparse=True))
+    reason: str = field(default="", metadata=text("The reason that was given.", sparse=True))
+    by: str = field(default="", metadata=text("The pod or user that paused it.", sparse=True))
+    since_ms: int = field(metadata=moment("The start time."))
+    until_ms: int | None = field(default=None, metadata=moment("The end time; absent if it lasts until a resume."))
+
+    @classmethod
+    def parse(cls, stored: str, key: str = "") -> Pause:
+        """Return the pause that Redis stores as this text: see `lua/lib/pauses.lua`."""
+        head, _, reason = stored.partition("\n")
+        until, since, by = head.split(" ", 2)
+        until_ms = None if until == "+inf" else int(until)
+        return cls(key=key, reason=reason, by=by, since_ms=int(since), until_ms=until_ms)
+
+    @classmethod
+    def in_force(cls, own: str, parents: str, key: str) -> tuple[Pause, ...]:
+        """Return the stored pauses of an object and of its parent, the one that ends last first."""
+        pauses = [cls.parse(stored, of) for stored, of in ((own, key), (parents, "")) if stored]
+        return tuple(sorted(pauses, key=lambda pause: -(pause.until_ms or float("inf"))))
+
+    @property
+    def stored(self) -> str:
+        """The text that `parse` reads."""
+        return f"{self.until_ms or '+inf'} {self.since_ms} {self.by}\n{self.reason}"
+
+    def describe(self, now_ms: int) -> str:
+        """Return `paused for another 12s (HTTP 429)`, or `paused until it is resumed`."""
+        end = f"for another {about(max(0, self.until_ms - now_ms))}" if self.until_ms else "until it is resumed"
+        return f"paused {end}" + (f" ({one_line(self.reason)})" if self.reason else "")

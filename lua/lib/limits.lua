@@ -1,0 +1,55 @@
+-- The number of permits of an object. Functions of earlier releases know neither slots nor pauses, and must grant
+-- nothing of an object that has them. So its field `permits` is 0, and `limit` has the number. If `permits` is not 0
+-- beside a `limit`, an earlier release has defined the object since: that number counts, and the slots are gone.
+
+--@import journal: set
+--@import keys: keys
+--@import pauses: pauses
+--@import slots: slots
+--@export limits
+
+local limits = {}
+
+-- Reads what a key depends on in its parent. Its `permits` are those of an override, if one names the key.
+local function read_parent(object)
+  local p = weigh(call('HMGET', object.parent, 'keyed', 'cap', 'conflict', 'permits', 'limit', 'overrides', 'paused'))
+  local _, last = string.find(p[6] or '', ' ' .. object.key .. '=', 1, true)
+  return {
+    version = p[1], cap = p[2], conflict = p[3], paused = p[7],
+    permits = last and string.match(p[6], '^%d+', last + 1) or p[4] == '0' and p[5] or p[4],
+  }
+end
+
+-- Completes an opened object that is a key, or whose hash has the field `limit` or `paused`.
+function limits.load(object, limit, paused)
+  object.inherited = object.parent and read_parent(object)
+  object.limit, object.is_hidden = limit, limit and object.permits == 0
+  if object.is_hidden then
+    object.permits = tonumber(limit) or 0
+    slots.load(object, unpack(weigh(call('HMGET', object.meta, 'slots', 'idle'))))
+  end
+  pauses.load(object, paused)
+end
+
+-- Hides the permits from earlier releases, or shows them again. Keys copy that from a new version of their parent.
+function limits.save(object)
+  if not object.own_pause then
+    pauses.remove(object)
+  end
+  local limit = (object.slots or object.pause) and text(object.permits) or false
+  if object.slots then
+    slots.save(object)
+  end
+  if limit == (object.limit or false) and (object.is_hidden or not limit) then
+    return
+  end
+  if not object.slots then
+    call('HDEL', object.meta, 'limit', 'slots', 'idle')
+  end
+  set(object, 'permits', limit and '0' or text(object.permits))
+  set(object, 'limit', limit or nil)
+  object.limit, object.is_hidden, object.changed = limit, limit, true
+  if object.keyed and not object.parent then
+    keys.renew_version(object)
+  end
+end

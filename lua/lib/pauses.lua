@@ -1,0 +1,46 @@
+-- A paused object grants nothing. Its field `paused` is '<end> <since> <who paused it>', a line break and the reason.
+-- A key is paused by its own pause and by that of its parent. The one that ends last is the object's `pause`.
+
+--@import journal: record
+--@export pauses
+
+local pauses = {}
+
+-- Returns a stored pause, or nil if there is none or it has ended.
+function pauses.parse(stored)
+  local ends = stored and score_of(string.match(stored, '^%S*'))
+  return ends and ends > NOW and {ends = ends, stored = stored} or nil
+end
+
+-- Takes over an object's own pause as it is stored.
+function pauses.load(object, stored)
+  local own, inherited = pauses.parse(stored), object.inherited and pauses.parse(object.inherited.paused)
+  object.paused, object.own_pause = stored, own
+  object.pause = inherited and not (own and own.ends >= inherited.ends) and inherited or own
+end
+
+-- Pauses an object, unless it has a pause that ends later.
+function pauses.begin(object, stored)
+  local pause = pauses.parse(stored)
+  if pause and not (object.own_pause and object.own_pause.ends > pause.ends) then
+    call('HSET', object.meta, 'paused', stored)
+    pauses.load(object, stored)
+    local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
+    record(object, 'paused', '', '', '', who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason)
+  end
+end
+
+-- Removes an object's own pause. `who` is nil if its time has passed.
+function pauses.remove(object, who)
+  if object.paused then
+    call('HDEL', object.meta, 'paused')
+    pauses.load(object, false)
+    record(object, 'resumed', '', '', '', who and 'by ' .. who or 'its time has passed')
+  end
+end
+
+-- Returns the pauses in force as they are stored: the object's own and its parent's, each empty if there is none.
+function pauses.both(object)
+  local inherited = object.inherited and pauses.parse(object.inherited.paused)
+  return object.own_pause and object.paused or '', inherited and inherited.stored or ''
+end

@@ -1,0 +1,84 @@
+-- Named permits. The hash of a lease lists its slots, and nothing else says that a slot is taken. So a slot is free as
+-- soon as any release's function has ended its lease, and stays taken whatever becomes of the spec. The object's field
+-- `idle` only keeps the order in which the free slots became free.
+
+--@import journal: set
+--@import names: lease_key
+--@export slots
+
+local SLOTS_LIMIT = 256
+
+local slots = {}
+
+-- Returns the names in a text, in which spaces separate them.
+local function names_in(list)
+  local names = {}
+  for name in string.gmatch(list or '', '[^ ]+') do
+    if #names == SLOTS_LIMIT then
+      break
+    end
+    names[#names + 1] = name
+  end
+  return names
+end
+
+-- Gives an object its list of slots, or none. `idle` is the stored order.
+function slots.load(object, list, idle)
+  object.slots = list and {list = list, stored = idle, order = idle} or nil
+end
+
+-- Returns the free slots, the one that has been idle longest first. Reads the leases once, until one of them ends.
+function slots.idle(object)
+  local state = object.slots
+  if not state.idle then
+    local is_free, listed = {}, names_in(state.list)
+    for _, name in ipairs(listed) do
+      is_free[name] = true
+    end
+    for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
+      for _, name in ipairs(names_in(weigh(call('HMGET', lease_key(object, holder), 'slots'))[1])) do
+        is_free[name], STEPS = nil, STEPS - 1
+      end
+    end
+    state.idle = {}
+    for _, names in ipairs({names_in(state.order), listed}) do
+      for _, name in ipairs(names) do
+        state.idle[#state.idle + 1] = is_free[name] and name or nil
+        is_free[name] = nil
+      end
+    end
+    state.order = table.concat(state.idle, ' ')
+  end
+  return state.idle
+end
+
+-- Takes free slots for a new lease, and returns their names.
+function slots.take(object, count)
+  local idle, state = slots.idle(object), object.slots
+  state.idle = {unpack(idle, count + 1)}
+  state.order = table.concat(state.idle, ' ')
+  return table.concat(idle, ' ', 1, count)
+end
+
+-- Gives an object a new list of slots, or none. Those that are added have been idle shortest.
+function slots.define(object, list)
+  slots.load(object, list, object.slots and object.slots.order)
+  if list then
+    slots.note_end(object)
+  end
+end
+
+-- Notes that slots may have become free.
+function slots.note_end(object)
+  object.slots.idle, object.slots.has_freed = nil, true
+end
+
+function slots.save(object)
+  local state = object.slots
+  if state.has_freed then
+    slots.idle(object)
+  end
+  if state.order ~= state.stored then
+    set(object, 'idle', state.order)
+  end
+end

@@ -1,0 +1,61 @@
+"""Slots, pauses and overrides as the commands show them."""
+
+import pytest
+
+
+def test_a_command_learns_its_slots(cli):
+    cli("semaphore", "create", "dbs", "--slots", "db-a, db-b,db-c")
+    cli("semaphore", "create", "gpu", "--slots", "0")
+    assert "acquired slot db-a of semaphore/dbs as first" in cli("semaphore", "acquire", "dbs", "--holder", "first").out
+    script = 'echo "$KONDUCTOR_SLOT|$KONDUCTOR_SLOTS"'
+    ran = cli("exec", "--semaphore", "dbs=2", "--semaphore", "gpu", "--", "sh", "-c", script)
+    assert ran.out == "db-b db-c 0|semaphore/dbs=db-b,db-c semaphore/gpu=0\n"
+    assert "first has held slot db-a of semaphore/dbs" in cli("explain", "semaphore/dbs").out
+    cli("semaphore", "create", "dbs", "--slots", "db-b")
+    assert "Draining: db-a" in " ".join(cli("semaphore", "status", "dbs").out.split())
+
+
+@pytest.mark.parametrize(
+    "options,error",
+    [
+        ("", "--permits"),
+        ("--slots a,a", "listed twice"),
+        ("--slots a,,b", "is no name"),
+        (f"--slots {'a' * 129}", "at most 128 characters"),
+        ("--slots a --permits 2", "exceeds the number of slots"),
+        ("--slots a --window 1m", "cannot have a window"),
+        ("--slots a --keyed", "cannot be keyed"),
+        ("--permits 1 --override acme=2", "for keyed semaphores only"),
+        ("--permits 1 --keyed --override acme", "is not KEY=PERMITS"),
+        ("--permits 1 --keyed --override a=1 --override a=2", "twice"),
+    ],
+)
+def test_what_has_no_meaning_is_refused(cli, options, error):
+    refused = cli("semaphore", "create", "x", *options.split())
+    assert (refused.code, cli.k.objects()) == (64, [])
+    assert error in refused.err
+
+
+def test_create_prints_what_it_changes(cli):
+    cli("semaphore", "create", "x", "--permits", "2", "--ttl", "30m", "--policy", "Backfill")
+    updated = cli("semaphore", "create", "x", "--permits", "0")
+    assert updated.out == "semaphore/x updated\n"
+    assert updated.err.splitlines() == [
+        "  permits: 2 -> 0",
+        "  ttl: 30m -> 5m",
+        "  policy: Backfill -> Strict",
+        "koncli semaphore pause x stops grants for a while, and changes no setting",
+    ]
+
+
+def test_a_waiter_says_why_it_waits_and_starts_at_the_resume(cli):
+    cli("mutex", "create", "table", "--keyed")
+    assert "is paused until it is resumed (vacuum)" in cli("mutex", "pause", "table", "--reason", "vacuum").out
+    waiting = cli.start("mutex", "lock", "table/orders", "--timeout", "1m")
+    waiting.said("mutex/table/orders is paused until it is resumed (vacuum), position 1")
+    explained = cli("explain", "mutex/table/orders").out
+    assert "mutex/table/orders is paused until it is resumed (vacuum)" in explained.splitlines()[0]
+    assert "koncli mutex resume table -n" in explained
+    assert "but all of mutex/table is paused" in cli("mutex", "resume", "table/orders").out
+    assert cli("mutex", "resume", "table").out == "mutex/table resumed\n"
+    assert waiting.end().code == 0
