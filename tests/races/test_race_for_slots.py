@@ -46,10 +46,9 @@ def test_no_slot_has_two_holders_while_they_are_killed_and_the_list_changes(plac
         assert check_beliefs([line | {"permits": 1} for line in lines if line.get("holder") in users], 1, killed) == []
 
 
-def test_slots_and_pauses_outlast_a_failover(tmp_path, monkeypatch):
-    monkeypatch.setenv("KONDUCTOR_MIN_REPLICAS", "1")
+def test_slots_and_pauses_outlast_a_failover(tmp_path):
     with (
-        SentinelSet("valkey", tmp_path, replicas=2) as sentinels,
+        SentinelSet("valkey", tmp_path) as sentinels,
         Konductor(sentinels.url, namespace="races") as k,
         ThreadPoolExecutor() as pool,
     ):
@@ -61,6 +60,9 @@ def test_slots_and_pauses_outlast_a_failover(tmp_path, monkeypatch):
         waiter = pool.submit(dbs.acquire, holder="second", timeout=2 * PATIENCE)
         until(lambda: dbs.status().waiting, "it waits")
         master = sentinels.master
+        with master.client() as client:
+            client.set("last", "write")
+            assert client.wait(1, 20_000) == 1
         master.kill()
         sentinels.await_other_master(master, timeout=40)
         held.renew()
