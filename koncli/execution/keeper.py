@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import select
 import signal
@@ -79,6 +80,7 @@ class Keeper:
         processes.adopt_orphans()
         ignored = frozenset(signum for signum in FORWARDED if signal.getsignal(signum) is signal.SIG_IGN)
         ours, theirs = map(Channel, socket.socketpair())
+        gc.freeze()  # a collection would write to all objects, and so copy the pages that both processes share
         pid = os.fork()
         if pid == 0:
             ours.close()

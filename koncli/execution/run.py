@@ -1,4 +1,8 @@
-"""Run a command under leases: `koncli exec` and `koncli once run`."""
+"""Run a command under leases: `koncli exec` and `koncli once run`.
+
+The library and redis-py are imported after the guardian's fork, so that only one of the two processes has them in
+memory. The guardian must not share threads and connections either.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +15,9 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 import koncli.output.failures  # noqa: F401 - main needs it at the end, when this process may be unable to open a file
 from koncli.execution.keeper import Keeper
 from koncli.execution.program import find_program, not_started
-from koncli.execution.release import Completion, FinalCall, Release
 from koncli.output.formats import message, print_error
 from koncli.output.progress import Waiting
 from konductor_core.errors import Denied, InvalidInput, KonductorError, LeaseLost, Superseded
-from konductor_core.flows.refusals import superseded
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import to_ms, to_text
 from konductor_core.values.identity import Kind
@@ -25,12 +27,13 @@ if TYPE_CHECKING:
 
     from koncli.app import App
     from koncli.execution.keeper import Ended
+    from koncli.execution.release import FinalCall
     from konductor_core.handles._sync.leases import Leases
 
 GRACE_MS = 10_000
 
 H = TypeVar("H")
-F = TypeVar("F", bound=FinalCall)
+F = TypeVar("F", bound="FinalCall")
 
 
 def run_holding(
@@ -48,9 +51,10 @@ def run_holding(
     label = ", ".join(sorted(amounts))
     path = _check(app, command, grace, ttl)
     with Keeper.of(path, command, lambda text: message(f"{label}: {text}")) as keeper:
+        from koncli.execution.release import Release
+
         ask |= {"amounts": amounts, "ttl": ttl, "timeout": app.limit(timeout)}
         try:
-            # Connect after the guardian's fork: it must not share threads and connections.
             release = _begin(label, keeper, partial(app.client().acquire_all, **ask), Release)
         except (Denied, Superseded) as error:
             if conflict_exit_code is None:
@@ -82,6 +86,8 @@ def run_once(
     label = ref.id
     path = _check(app, command, grace, ttl)
     with Keeper.of(path, command, lambda text: message(f"{label}: {text}")) as keeper:
+        from koncli.execution.release import Completion
+
         ask |= {"ttl": ttl, "timeout": app.limit(timeout)}
         begin = partial(app.client().once(**app.named(ref)).begin, **ask)
         completion = _begin(label, keeper, begin, partial(Completion, result=result))
@@ -192,6 +198,8 @@ def _exit_code(ended: Ended, final: FinalCall, path: str) -> int:
     if ended.failed:
         raise not_started(path, ended.failed)
     if ended.winner:
+        from konductor_core.flows.refusals import superseded
+
         raise superseded(final.label, final.leases[0].holder, ended.winner)
     if ended.lost or final.lost:
         raise LeaseLost(

@@ -9,6 +9,7 @@ from koncli.tree import COMMANDS
 
 for module in (
     "koncli.main",
+    "koncli.execution.release",
     "koncli.execution.run",
     "koncli.local.manifests.documents",
     "koncli.local.manifests.standins",
