@@ -16,7 +16,7 @@ from konductor_core.values.durations import to_ms
 from konductor_core.values.guests import ONE_NAMESPACE
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import split_key
-from konductor_core.values.references import KeySlip, amount_doubt, key_doubt
+from konductor_core.values.references import amount_doubt, key_doubt
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -157,7 +157,7 @@ def _call(given: Sequence[str], namespace: str, *, sure: bool) -> Iterator[Step]
 
 
 def _slips(first: str, rest: Sequence[str], words: _Words, *, sure: bool) -> Iterator[Step]:
-    """Yield a step for each key that koncli refuses or warns of. Those with a variable are not known here."""
+    """Yield a step for each key that koncli warns of. Those with a variable are not known here."""
     if first == "exec":
         named = [f"{name[2:]}/{value}" for name, value in words.options if name[2:] in _HOLDING]
     else:
@@ -165,8 +165,6 @@ def _slips(first: str, rest: Sequence[str], words: _Words, *, sure: bool) -> Ite
     for kind, _, entry in (each.partition("/") for each in named if "$" not in each):
         try:
             warning = amount_doubt(Kind.parse(kind), entry) if first in {"exec", "acquire"} else key_doubt(entry)
-        except KeySlip as error:
-            yield Step("refused", {}, error.message, sure)
         except InvalidInput:
             continue
         else:

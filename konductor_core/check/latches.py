@@ -31,7 +31,8 @@ _GUESSES = 20
 
 
 def refused(search: Search) -> Iterator[Finding]:
-    """Find calls of koncli with a key that it refuses."""
+    """Find calls that koncli refuses, and keys with a typo."""
+    yield from (finding(part, (word,), text) for part, word, text in search.pipeline.typos)
     for workload in search.pipeline.workloads:
         for step in workload.steps:
             if step.verb == "refused":

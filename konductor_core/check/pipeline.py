@@ -22,6 +22,7 @@ from konductor_core.values.durations import SECOND
 from konductor_core.values.guests import SHARED_WITH
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.names import COUNT_MAX, NAME_MAX
+from konductor_core.values.references import Typo
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -150,6 +151,8 @@ class Pipeline:
     """All workloads and objects of the manifests."""
 
     workloads: list[Workload] = field(default_factory=list)
+    typos: list[tuple[Part, str, str]] = field(default_factory=list)
+    """Keys that a cluster accepts, although no person means them: the document, a word of the line, and the text."""
     objects: dict[ObjectRef, Spec | None] = field(default_factory=dict)
     """The objects; None for one with an unknown spec: a command creates it, or it is `unseen`."""
     unseen: set[ObjectRef] = field(default_factory=set)
@@ -223,7 +226,11 @@ class Pipeline:
 
     def warn(self, part: Part, word: str, texts: Iterable[str]) -> None:
         """Note warnings at the line of a document that has a word."""
-        self.warnings += [f"{part.source}:{part.line_of(word)}: warning: {each}" for each in texts]
+        for text in texts:
+            if isinstance(text, Typo):
+                self.typos.append((part, word, text))
+            else:
+                self.warnings.append(f"{part.source}:{part.line_of(word)}: warning: {text}")
 
     def _add(self, part: Part, namespace: str) -> None:
         body = part.body

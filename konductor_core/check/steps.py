@@ -25,7 +25,7 @@ class Step:
     """One step with one object, or an acquire of several at once.
 
     `open` stands for each step that helps a wait group, a once or a gate to open. A step that is not `sure` may be left
-    out, because a shell decides. `word` stands near it in the manifest. For a key that is `refused` or `doubted`, it
+    out, because a shell decides. `word` stands near it in the manifest. For a call that is `refused` or `doubted`, it
     is the reason, and there is no object.
     """
 

@@ -30,7 +30,7 @@ from konductor_core.models.objects import Listener, Status
 from konductor_core.values.durations import UNATTENDED_AFTER
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_key, join_key, split_key
-from konductor_core.values.references import ends_with_time, key_doubt
+from konductor_core.values.references import ends_with_time, log_typo
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -97,7 +97,7 @@ def _with_escaped_key(words: str) -> str:
     states = {each for table in (STATES, OTHER_NAMES) for names in table.values() for each in names}
     is_state = bool(equals) and (not state or did_you_mean(state, states, 0.75))
     key = before if is_state else key
-    key_doubt(f"{begin.split('/')[-2]}/{key}")
+    log_typo(f"{begin.split('/')[-2]}/{key}")
     escaped = key.replace(":", "%3A").replace("=", "%3D")
     return begin + escaped + (f"={state}" if is_state else "") + (f":{value}" if value else "")
 

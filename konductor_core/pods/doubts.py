@@ -1,14 +1,11 @@
-"""Keys and runs in annotations that look like a slip.
-
-They are judged only when a pod is admitted. The controller must go on reading the annotations of pods that run.
-"""
+"""Keys and runs in annotations that look like a typo."""
 
 from __future__ import annotations
 
 import re
 from typing import TYPE_CHECKING
 
-from konductor_core.errors import InvalidInput, quoted
+from konductor_core.errors import quoted
 from konductor_core.pods.annotation_values import Values
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.values.references import amount_doubt, key_doubt, split_timeout
@@ -20,13 +17,10 @@ __all__ = ["doubts"]
 
 
 def doubts(annotations: Mapping[str, str]) -> list[str]:
-    """Return warnings about valid annotations without variables. Raises `InvalidInput` for what is surely a slip."""
+    """Return warnings about valid annotations without variables. Those that are a `Typo` stay one."""
     values, found = Values(annotations), []
     for annotation in (each for each in Annotation if each in values):
-        try:
-            found += [f"annotation {annotation}: {each}" for each in _of(annotation, values) if each]
-        except InvalidInput as error:
-            raise InvalidInput(f"annotation {annotation}: {error.message}") from None
+        found += [type(each)(f"annotation {annotation}: {each}") for each in _of(annotation, values) if each]
     return sorted(found)
 
 

@@ -8,7 +8,7 @@ from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.guests import ONE_NAMESPACE
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import COUNT_MAX, check_count, join_key, split_key
-from konductor_core.values.references import key_doubt, split_amount
+from konductor_core.values.references import log_typo, spelled, split_amount
 
 __all__ = ["LEASED", "MODE_PERMITS", "Mode", "amount_of", "leased_object", "mode_of", "named", "parse_amount"]
 
@@ -35,10 +35,10 @@ def named(kind: Kind, name: str, permits: int, key: str = "") -> str:
 
 
 def leased_object(ref: str) -> tuple[Kind, str, str]:
-    """Return kind, name and key of `mutex/x` or `mutex/x/key`. Raises `InvalidInput`, also for a slip in the key."""
+    """Return kind, name and key of `mutex/x` or `mutex/x/key`. Raises `InvalidInput`."""
     kind, target = _leased_kind(ref), ref.partition("/")[2]
     name, key = split_key(target)
-    key_doubt(target)
+    log_typo(target)
     return kind, name, key
 
 
@@ -85,4 +85,9 @@ def parse_amount(text: str) -> tuple[str, int]:
     name = f"{kind.key}/{join_key(*split_key(target))}"
     if amount is None:
         return name, MODE_PERMITS["write"] if kind is Kind.RWMUTEX else 1
-    return name, amount_of(kind, amount, name)
+    try:
+        return name, amount_of(kind, amount, name)
+    except InvalidInput as error:
+        if "/" in target:
+            error.hint = f"if all of it is the key, write {spelled(text.partition('/')[2])}"
+        raise

@@ -1,20 +1,31 @@
-"""`name/key` as people write it: where the key ends before a timeout or an amount, and keys that look like a slip.
+"""`name/key` as people write it: where the key ends before a timeout or an amount, and keys that look like a typo.
 
-A slip would be a key of its own, so two holders that mean the same thing would not exclude each other. Each function
-takes the text as it was written. A key with `%XX` is never in doubt.
+A typo would be a key of its own, so two holders that mean the same thing would not exclude each other. But keys also
+come from data, so they get a warning and are accepted. Each function takes the text as it was written. A key with `%XX`
+is never in doubt.
 """
 
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Final
 
-from konductor_core.errors import InvalidInput, did_you_mean, quoted
+from konductor_core.errors import did_you_mean, quoted
 from konductor_core.values.durations import is_duration
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import NAME_MAX, join_key, split_key
 
-__all__ = ["KeySlip", "amount_doubt", "ends_with_time", "key_doubt", "spelled", "split_amount", "split_timeout"]
+__all__ = [
+    "Typo",
+    "amount_doubt",
+    "ends_with_time",
+    "key_doubt",
+    "log_typo",
+    "spelled",
+    "split_amount",
+    "split_timeout",
+]
 
 _LONGEST: Final = 4 * NAME_MAX
 """Characters of a name and an escaped key. Longer text is refused elsewhere."""
@@ -25,10 +36,21 @@ _VARIABLE: Final = re.compile(r"\$[{(]|\$[A-Z_]{2}|\{\{")
 _SECOND_OBJECT: Final = re.compile(r"[ ;]+(?=[a-z0-9][-a-z0-9.]*/)")
 _NUMBER: Final = re.compile(r"[-+]?[0-9]*(\.[0-9]+)?")
 _MODES: Final = ("read", "write")
+_OTHER_MODES: Final = re.compile(
+    r"[rw]|r[odw]|w[or]|r/w|read[-_ ]?(only|write)|write[-_ ]?only|(read|write?)(er|ing|[-_]?lock)?|[rw]lock|shared?"
+    r"|excl(usive)?",
+    re.IGNORECASE,
+)
+_OTHER_NUMBERS: Final = re.compile(
+    r"zero|one|two|three|four|five|six|seven|eight|nine|ten|eleven|twelve|all|max|half|\d+ ?(permits?|slots?|x)|x\d+",
+    re.IGNORECASE,
+)
 
 
-class KeySlip(InvalidInput):
-    """A key is written in a way that cannot have been meant."""
+class Typo(str):
+    """The warning about a key that is almost certainly not meant if a person wrote it. `koncli check` objects to it."""
+
+    __slots__ = ()
 
 
 def spelled(target: str) -> str:
@@ -65,17 +87,20 @@ def split_amount(kind: Kind, entry: str) -> tuple[str, str | None]:
     earlier, _, last = target.rpartition("/")
     if not equals or ("=" in earlier and "=" not in last):
         return entry, None
+    return (target, amount) if _is_amount(kind, amount) else (entry, None)
+
+
+def _is_amount(kind: Kind, text: str) -> bool:
+    """Tell if a text is meant as an amount. `amount_of` refuses those that are misspelled."""
     if kind is Kind.SEMAPHORE:
-        is_amount = amount in _MODES or bool(_NUMBER.fullmatch(amount))
-    elif kind is Kind.RWMUTEX:
-        is_amount = amount in {"", "r", "w"} or bool(did_you_mean(amount, _MODES, 0.75))
-    else:
-        is_amount = amount in {"", "1", *_MODES}
-    return (target, amount) if is_amount else (entry, None)
+        return text in _MODES or bool(_NUMBER.fullmatch(text) or _OTHER_NUMBERS.fullmatch(text))
+    if kind is Kind.RWMUTEX:
+        return not text or bool(_OTHER_MODES.fullmatch(text) or did_you_mean(text, _MODES, 0.75))
+    return text in {"", "1", *_MODES}
 
 
 def key_doubt(target: str) -> str:
-    """Return a warning if the key of `name/key` may be a slip, else nothing. Raises `KeySlip` if it surely is one."""
+    """Return a warning if the key of `name/key` may not be meant, else nothing. The surest ones are a `Typo`."""
     name, _, key = target.partition("/")
     if not key or len(target) > _LONGEST:
         return ""
@@ -93,16 +118,32 @@ def key_doubt(target: str) -> str:
         return f"{quoted(target)} is one object; write {spelled(target)} for that, or else {several}"
     else:
         return ""
-    raise KeySlip(f"{quoted(target)} {problem}: {remedy}; if all of it is the key, write {spelled(target)}")
+    return Typo(f"{quoted(target)} {problem}: {remedy}; if all of it is the key, write {spelled(target)}")
+
+
+def log_typo(target: str) -> None:
+    """Log the `Typo` in the key of `name/key`, if it has one, for callers without a place for warnings."""
+    if isinstance(warning := key_doubt(target), Typo):
+        _log_once(warning)
+
+
+@lru_cache(maxsize=100)
+def _log_once(warning: str) -> None:
+    import logging
+
+    logging.getLogger("konductor_core").warning("%s", warning)
 
 
 def amount_doubt(kind: Kind, entry: str) -> str:
-    """Return the same for `name/key=amount`, also if the number after a lock's key may be meant otherwise."""
+    """Return the same for `name/key=amount`, also if an `=` may be meant otherwise than it is read."""
     target, amount = split_amount(kind, entry)
-    before, equals, number = entry.rpartition("=")
-    if warning := key_doubt(target):
+    before, equals, after = entry.rpartition("=")
+    if (warning := key_doubt(target)) or not equals or "/" not in entry.partition("=")[0]:
         return warning
-    if kind is Kind.SEMAPHORE or not (equals and number.isdecimal() and "/" in before and "=" not in before):
-        return ""
+    if kind not in {Kind.SEMAPHORE, Kind.RWMUTEX}:
+        is_doubtful = after.isdecimal() and "=" not in before
+    else:  # in `year=2026/month=12`, the number is no amount
+        is_doubtful = amount is None and ("=" not in before or (not after.isdecimal() and _is_amount(kind, after)))
     meaning = "does not include" if amount else "includes"
-    return f"the key of {quoted(entry)} {meaning} ={number}; write {spelled(entry)} with it, or {before} without"
+    text = f"the key of {quoted(entry)} {meaning} ={after}; write {spelled(entry)} with it, or {before} without"
+    return text if is_doubtful else ""

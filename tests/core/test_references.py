@@ -65,11 +65,29 @@ def test_a_key_ends_only_where_a_timeout_or_an_amount_follows(annotation, value,
         ("wait-barrier", "part/a;part/b:1h", "part/a, part/b", "part/a%3Bpart/b"),
         ("acquire-mutex", "part/${CUSTOMER}", "part/$(label:NAME)", "part/%24%7BCUSTOMER%7D"),
         ("acquire-mutex", "part/{{ .id }}", "part/$(label:NAME)", "part/%7B%7B%20.id%20%7D%7D"),
-        ("wait-barrier", "b/2026-12-14:30", "write 30s", "b/2026-12-14%3A30"),
-        ("acquire-rwmutex", "m/x=reed", "neither read nor write", "m/x%3Dreed"),
+        ("acquire-mutex", "file/Sales 2026/q1.csv", "names several objects", "file/Sales%202026/q1.csv"),
+        ("acquire-mutex", "file/SYS$USERS", "has a variable", "file/SYS%24USERS"),
     ],
 )
-def test_a_slip_is_refused_with_both_spellings(annotation, value, meant, literal):
+def test_a_typo_that_may_come_from_data_gets_a_warning_and_a_finding(annotation, value, meant, literal):
+    found = verdict(pod(annotation, value))
+    assert (found.refusal, [meant in each and literal in each for each in found.warnings]) == (None, [True])
+    assert literal in str(checked(str(pod(annotation, value))).findings)
+    assert verdict(pod(annotation, literal)) == type(found)()
+
+
+@pytest.mark.parametrize(
+    "annotation,value,meant,literal",
+    [
+        ("wait-barrier", "b/2026-12-14:30", "write 30s", "b/2026-12-14%3A30"),
+        *(
+            ("acquire-rwmutex", f"m/x={mode}", "neither read nor write", f"m/x%3D{mode}")
+            for mode in ("reed", "ro", "RW", "W", "readonly", "read-only", "shared", "exclusive", "writer")
+        ),
+        *(("acquire-semaphore", f"s/x={amount}", "permits", f"s/x%3D{amount}") for amount in ("two", "all", "2x")),
+    ],
+)
+def test_a_misspelled_amount_or_timeout_is_refused_with_both_spellings(annotation, value, meant, literal):
     refusal = verdict(pod(annotation, value)).refusal
     assert meant in refusal
     assert literal in refusal
@@ -94,9 +112,28 @@ def test_what_can_be_a_real_key_gets_a_warning(value, spelling):
     assert (found.refusal, [spelling in each for each in found.warnings]) == (None, [True])
 
 
-def test_the_library_refuses_a_slip_in_a_reference():
-    with pytest.raises(InvalidInput, match="orders%3A10m"):
-        leased_object("mutex/table/orders:10m")
+@pytest.mark.parametrize(
+    "annotation,value,warns",
+    [
+        ("acquire-rwmutex", "m/dt=2026-12-24", True),
+        ("acquire-semaphore", "m/dt=2026-12-24", True),
+        ("acquire-semaphore", "m/dt=2026/orders", True),
+        ("acquire-rwmutex", "m/dt=2026/orders=read", True),
+        ("acquire-rwmutex", "m/dt=2026-12-24=read", False),
+        ("acquire-semaphore", "m/year=2026/month=12", False),
+        ("acquire-semaphore", "m/acme=2", False),
+        ("acquire-semaphore", "m=2", False),
+        ("acquire-mutex", "m/dt=2026-12-24", False),
+    ],
+)
+def test_an_equals_sign_that_is_read_as_part_of_the_key_gets_a_warning(annotation, value, warns):
+    found = verdict(pod(annotation, value))
+    assert (found.refusal, bool(found.warnings)) == (None, warns)
+
+
+def test_the_library_logs_a_typo_and_takes_the_key(caplog):
+    assert leased_object("mutex/file/BTC-USD:5m")[2] == "BTC-USD:5m"
+    assert "BTC-USD%3A5m" in caplog.text
 
 
 @pytest.mark.parametrize("value", ["a,b,", "a\nb\n", "a,\nb,\n", "a\r\n\r\n  b"])

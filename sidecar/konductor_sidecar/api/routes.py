@@ -27,7 +27,7 @@ from konductor_core.errors import (
 )
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import split_key
-from konductor_core.values.references import key_doubt
+from konductor_core.values.references import log_typo
 from konductor_sidecar.api.documents import Body
 from konductor_sidecar.api.http import Refusal, Reply
 from konductor_sidecar.api.latches import Latches
@@ -111,7 +111,7 @@ class Routes:
         kind, act = found
         target = re.sub("%2F", "/", target, count=1, flags=re.IGNORECASE) if "/" not in target else target
         name, key = split_key(target)
-        key_doubt(target)
+        log_typo(target)
         return await act(ObjectRef(kind, self._namespace, name, key), Body(request.body))
 
     def _unknown(self, path: str) -> Refusal:
