@@ -35,9 +35,9 @@ def test_two_thousand_objects_can_be_searched_and_cost_redis_few_commands(
     page.goto(served.page("/etl"))
     expect(page.get_by_role("search")).to_contain_text("2000 of 2000")
     expect(page.locator(".cause").first).to_contain_text("Blocks waiter-")
-    expect(page.locator("tbody tr")).to_have_count(100)
+    expect(page.locator("tbody tr:not(.cause *)")).to_have_count(100)
     page.get_by_label("Name or holder").fill("waiter-499")
-    expect(page.locator("tbody tr th")).to_have_text(["mutex/m0990"])
+    expect(page.locator("tbody tr th:not(.cause *)")).to_have_text(["mutex/m0990"])
 
     for path in ("/etl/mutex/m0000", "/etl/pipeline"):
         context.new_page().goto(served.page(path))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import re
 import sys
 from dataclasses import replace
@@ -164,10 +165,19 @@ def test_a_deadlock_is_a_cycle_of_arrows() -> None:
     }
 
 
-def test_without_the_layout_package_the_page_says_how_to_get_the_graph(monkeypatch):
+@pytest.mark.parametrize("seed", range(20))
+def test_without_the_layout_package_the_graph_has_all_boxes_and_arrows(monkeypatch, seed):
+    chance = random.Random(seed)
+    verbs = ("waits", "holds", "arrives")
+    uses = {Use(f"job/{chance.randrange(6)}", f"mutex/{chance.randrange(6)}", chance.choice(verbs)) for _ in range(12)}
+    usual = draw(uses, {})
     monkeypatch.setitem(sys.modules, "fast_sugiyama", None)
-    found = pipeline_view(state(mutex("m", "a", "b")), {})
-    assert (found["drawing"], "[ui]" in found["install"]) == (None, True)
+    plain = draw(uses, {})
+    assert ([box.name for box in plain.boxes], len(plain.lines)) == (
+        [box.name for box in usual.boxes],
+        len(usual.lines),
+    )
+    assert len({(box.x, box.y) for box in plain.boxes}) == len(plain.boxes)
 
 
 def test_a_holder_that_is_called_like_its_object_breaks_nothing() -> None:

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from koncli.ui.views import layers
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+    from types import ModuleType
 
     from koncli.ui.uses import Use
 
@@ -63,10 +67,7 @@ class Drawing:
 
 
 def draw(uses: Iterable[Use], states: dict[str, tuple[str, str]]) -> Drawing:
-    """Lay out a graph. `states` has the state of each job and object, and the tone in which it is drawn.
-
-    Raises `ImportError` without fast-sugiyama.
-    """
+    """Lay out a graph. `states` has the state of each job and object, and the tone in which it is drawn."""
     # An arrow to its own start aborts the process in the layout library. A holder may be called like its object.
     known = {use for use in uses if use.actor != use.object}
     merged = _merged(sorted(use for use in known if use.now or use._replace(now=True) not in known), states)
@@ -138,9 +139,7 @@ class _Layout:
         edges = [(number[source], number[target]) for source, target in arrows]
         found: list[Any] = []  # the library's types allow names for nodes
         if edges:
-            from fast_sugiyama import from_edges
-
-            found = from_edges(edges, vertex_spacing=HEIGHT + GAP_Y)
+            found = _layout_module().from_edges(edges, vertex_spacing=HEIGHT + GAP_Y)
         at = _turned([positions for positions, *_ in found])
         self.boxes = {name: at[number[name]] for name in names}
         self._points = {
@@ -162,6 +161,13 @@ class _Layout:
         return path
 
 
+def _layout_module() -> ModuleType:
+    try:
+        return import_module("fast_sugiyama")
+    except ImportError:
+        return layers
+
+
 def _turned(components: list[list[tuple[int, tuple[float, float]]]]) -> dict[int, tuple[float, float]]:
     """Return places that go from left to right. Components are below each other, or side by side with a layer between.
 
@@ -171,16 +177,16 @@ def _turned(components: list[list[tuple[int, tuple[float, float]]]]) -> dict[int
     free = [0.0] * LAYERS
     """The height at which each layer is free."""
     for positions in sorted(components, key=lambda each: (-len(each), min(each))):
-        layers = sorted({y for _, (_, y) in positions}, reverse=True)
-        free += [0.0] * (len(layers) - len(free))
-        tops = [max(free[at : at + len(layers) + 1]) for at in range(len(free) - len(layers) + 1)]
+        levels = sorted({y for _, (_, y) in positions}, reverse=True)
+        free += [0.0] * (len(levels) - len(free))
+        tops = [max(free[at : at + len(levels) + 1]) for at in range(len(free) - len(levels) + 1)]
         top = min(tops)
         first, left = tops.index(top), min(x for _, (x, _) in positions)
         for node, (x, y) in positions:
-            layer = first + layers.index(y)
+            layer = first + levels.index(y)
             turned[node] = 4 + WIDTH / 2 + layer * (WIDTH + GAP_X), 4 + HEIGHT / 2 + top + x - left
         end = top + max(x for _, (x, _) in positions) - left + HEIGHT + GAP_Y
-        taken = range(first, min(first + len(layers) + 1, len(free)))
+        taken = range(first, min(first + len(levels) + 1, len(free)))
         free = [end if layer in taken else height for layer, height in enumerate(free)]
     return turned
 

@@ -10,7 +10,6 @@ from koncli.ui.uses import Use
 from koncli.ui.views import timeline
 from koncli.ui.views.graph import draw
 from koncli.ui.views.shares import share_of
-from konductor_core.errors import install
 from konductor_core.explain.graph import failures, unmet
 from konductor_core.explain.runs import PAUSE
 from konductor_core.explain.sentences import counted
@@ -66,10 +65,7 @@ def view(
         states |= _states(state, present, job_of)
         states |= {job: (phase.lower(), phase) for job, phase in ended.items()}
     shown |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
-    try:
-        return {"drawing": draw(uses, states), **shown}
-    except ImportError:
-        return {"drawing": None, "install": install("ui"), **shown}
+    return {"drawing": draw(uses, states), **shown}
 
 
 def _job_of(planned: Collection[str], actor: str) -> str:
