@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core.errors import BarrierFailed, WaitTimeout
 from konductor_core.flows.latches import Wait, call_when_created, check_replicas, reopening, since
-from konductor_core.flows.steps import REPORTED, Call, Flow, Undo
+from konductor_core.flows.steps import REPORTED, Call, Command, Flow, Undo
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -14,9 +14,11 @@ from konductor_core.values.participants import Participant
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from konductor_core.flows.latches import LatchState
     from konductor_core.storage.keys import ObjectKeys
-__all__ = ["Arrived", "Opened", "arrive", "arrive_and_wait", "wait", "withdraw"]
+__all__ = ["Arrived", "Opened", "arrive", "arrive_again", "arrive_and_wait", "wait", "withdraw"]
 
 ARRIVE: Final = FUNCTIONS["barrier_arrive"]
 WITHDRAW: Final = FUNCTIONS["barrier_withdraw"]
@@ -124,11 +126,12 @@ def arrive_and_wait(
     *,
     name: str = "",
     who: str = "",
-    leaves: bool = False,
+    on_leave: Callable[[Arrived], object] | None = None,
 ) -> Flow[Opened]:
     """Arrive, then wait for the cycle in which that counts. Also raises `Replaced` if the epoch ends meanwhile.
 
-    With `leaves`, a wait that ends otherwise takes its arrival back: a retry would come under another ID.
+    With `on_leave`, a wait that ends otherwise takes its arrival back, and passes it to that function: a retry may come
+    under another ID.
     """
     participant, request = Participant.of(arrival, name), new_request_id()
     arrived: Arrived | None = None
@@ -136,10 +139,12 @@ def arrive_and_wait(
     def withdrawal(_: BaseException) -> Call | None:
         if arrived is not None and not arrived.counted:
             return None
+        if on_leave and arrived:
+            on_leave(arrived)
         unanswered = request if arrived is None else ""
         return Call(WITHDRAW, keys.meta, (*participant, "", unanswered), seconds=CLEANUP_TIMEOUT)
 
-    if leaves:
+    if on_leave:
         yield Undo(withdrawal)
     arrived = yield from arrive(keys, participant, exist_ms, request=request)
     try:
@@ -148,6 +153,14 @@ def arrive_and_wait(
         if not arrived.counted:
             error.hint = f"{participant.id} had arrived before, and an id counts once: name another one for each caller"
         raise
+
+
+def arrive_again(keys: ObjectKeys, participant: Participant, earlier: Arrived) -> Flow[int | None]:
+    """Repeat an arrival that was taken back, unless its cycle is over. Return that cycle, or None after a reset."""
+    epoch, cycle, cyclic = yield Command(("HMGET", keys.meta, "epoch", "cycle", "cyclic"))
+    if (epoch, cycle) == (earlier.epoch, str(earlier.cycle)):
+        yield from arrive(keys, participant, 0)
+    return earlier.cycle if epoch == earlier.epoch and cyclic == "1" else None
 
 
 def withdraw(keys: ObjectKeys, participant: Participant, pod: str = "") -> Flow[bool]:

@@ -7,7 +7,7 @@ from math import inf
 import pytest
 import redis
 
-from konductor_core import AsyncKonductor, InvalidInput, Konductor, Unavailable
+from konductor_core import AsyncKonductor, InvalidInput, Konductor, Unavailable, WaitTimeout
 from konductor_core.drivers.retries import reuse_timeout
 from konductor_core.flows.barriers import arrive_and_wait
 from konductor_core.settings.config import Settings
@@ -125,9 +125,31 @@ def test_a_lease_that_the_program_has_dropped_is_still_renewed(k, clock):
     assert k.semaphore("two").status().in_use == 1
 
 
+@pytest.mark.parametrize("cyclic", [False, True])
+@pytest.mark.parametrize("again", ["wait", "arrive_and_wait"])
+def test_a_caller_that_goes_on_after_its_timeout_counts_once(k, again, cyclic):
+    k.barrier("both").define(expected=2, cyclic=cyclic)
+    for verb in ("arrive_and_wait", again):
+        with pytest.raises(WaitTimeout):
+            getattr(k.barrier("both"), verb)(timeout=0)
+    assert k.barrier("both").arrive("late").arrived == (2 if again == "wait" else 1)
+    assert getattr(k.barrier("both"), again)(timeout=0).arrived == 2
+
+
+def test_a_withdrawn_arrival_does_not_return_after_a_reset(k):
+    barrier = k.barrier("both")
+    barrier.define(expected=2)
+    with pytest.raises(WaitTimeout):
+        barrier.arrive_and_wait(timeout=0)
+    barrier.reset()
+    with pytest.raises(WaitTimeout):
+        barrier.wait(timeout=0)
+    assert barrier.status().arrived == 0
+
+
 def test_an_abandoned_arrival_does_not_count_if_it_reaches_redis_after_its_withdrawal(k):
     k.barrier("all").define(expected=1)
-    flow = arrive_and_wait(k.barrier("all")._keys, "a", None, 0, leaves=True)
+    flow = arrive_and_wait(k.barrier("all")._keys, "a", None, 0, on_leave=id)
     undo, arrival = next(flow), next(flow)
     k.driver.call(undo.call_for(KeyboardInterrupt()))
     k.driver.call(arrival)

@@ -12,6 +12,7 @@ from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import InvalidInput
 from konductor_core.handles._sync.base import Handle
 from konductor_core.handles.caller import keying, warn_uncounted
+from konductor_core.handles.withdrawals import WITHDRAWN, note_withdrawal
 from konductor_core.values.durations import EXIST_TIMEOUT, timeout_ms, to_ms
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_count, check_holder
@@ -100,6 +101,7 @@ class Barrier(Handle):
             pod=self._caller.owner.uid if gang else "",
         )
         arrived = self._run(flow, on_progress)
+        WITHDRAWN.pop((self._where, arrival), None)
         if arrived.repeated and holder is None:
             warn_uncounted(self._keys.id, arrival, "arrive(task_id)")
         return arrived
@@ -118,9 +120,15 @@ class Barrier(Handle):
 
         A `timeout` of None waits without end, 0 checks once. Raises `WaitTimeout`, `BarrierFailed`, `NotFound`.
         """
+        arrival = self._caller.arrival(holder)
+        if withdrawn := WITHDRAWN.get((self._where, arrival)):
+            participant = self._caller.participant(arrival)
+            own_cycle = self._run(lambda keys: flows.barriers.arrive_again(keys, participant, withdrawn))
+            cycle = own_cycle if cycle is None else cycle
+            WITHDRAWN.pop((self._where, arrival), None)
         flow = partial(
             flows.barriers.wait,
-            holder=self._caller.arrival(holder),
+            holder=arrival,
             timeout_ms=timeout_ms(timeout),
             cycle=None if cycle is None else check_count(cycle, "cycle", 1),
             must_exist=must_exist,
@@ -139,19 +147,24 @@ class Barrier(Handle):
     ) -> Opened:
         """Arrive, then wait for the cycle in which the arrival counts.
 
-        A thread or task without an ID takes its arrival back if it times out or is cancelled.
-        Raises what `arrive` and `wait` raise, and `Replaced` if the barrier is reset or deleted meanwhile.
+        A thread or task without an ID takes its arrival back if it times out or is cancelled, until it calls `wait` or
+        arrives again. Raises what `arrive` and `wait` raise, and `Replaced` after a reset or a deletion.
         """
         arrival = self._caller.arrival(holder)
+        WITHDRAWN.pop((self._where, arrival), None)
         flow = partial(
             flows.barriers.arrive_and_wait,
             arrival=self._caller.participant(arrival),
             timeout_ms=timeout_ms(timeout),
             exist_ms=_exist_ms(exist_timeout, patience),
-            leaves=self._caller.is_anonymous(holder),
+            on_leave=partial(note_withdrawal, self._where, arrival) if self._caller.is_anonymous(holder) else None,
             who=self._caller.waiter(self._keys.namespace, holder),
         )
         return self._run(flow, on_progress)
+
+    @property
+    def _where(self) -> str:
+        return f"{self._keys.meta} {self._keys.run}"
 
     def fail(self, reason: str) -> Transition:
         """End all waits with `BarrierFailed` and this reason. Raises `NotFound`, and `Denied` if it is open."""
