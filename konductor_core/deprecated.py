@@ -75,6 +75,27 @@ MOVED: Final = {
 }
 """Former module → the present one, both below `konductor_core`."""
 
+RENAMED: Final = {
+    "amounts": {"SHARES": "values.amounts:MODE_PERMITS"},
+    "annotations": {"GATES_FROM": "gates.evaluate:GATES_FROM"},
+    "controller.reclaim": {"LostLeases": "controller.pods.lost_leases:LostLeases"},
+    "controller.view": {"Key": "values.identity:ObjectRef"},
+    "controller.watching": {"RULES": "controller.watches.access:RULES"},
+    "durations": {"ARRIVE_PATIENCE": "values.durations:EXIST_TIMEOUT"},
+    "handles.async_permits": {"AsyncAsking": "handles._async.permits:AsyncAcquireOptions"},
+    "handles.permits": {"Asking": "handles._sync.permits:AcquireOptions"},
+}
+"""Former module → its names that the present one lacks → their module and name."""
+
+_CONSTANTS: Final[dict[str, dict[str, object]]] = {
+    "keys": {
+        "LATCH_PARTS": ("waiters", "events"),
+        "PARTS_OF": {"barrier": ("arrivals", "cycles"), "waitgroup": ("members", "finished")},
+        "PERMIT_PARTS": ("leases", "weights", "queue", "ageing", "waiting", "events"),
+    }
+}
+"""Former module → its constants that nothing has replaced."""
+
 
 def warn_renamed(former: str, present: str, *, stacklevel: int = 3) -> None:
     """Issue a `DeprecationWarning`, by default for the line that has called the caller."""
@@ -112,6 +133,11 @@ class _FormerModules:
         warn_renamed(module.__name__, "the names in konductor_core" if "._" in present.__name__ else present.__name__)
         kept = {"__all__", "__getattr__"}
         vars(module).update({name: each for name, each in vars(present).items() if name[0] != "_" or name in kept})
+        former = module.__name__.removeprefix(PACKAGE)
+        vars(module).update(_CONSTANTS.get(former, {}))
+        for name, target in RENAMED.get(former, {}).items():
+            path, _, present_name = target.partition(":")
+            setattr(module, name, getattr(import_module(PACKAGE + path), present_name))
 
 
 def keep_former_modules(package: str = PACKAGE, moved: Mapping[str, str] = MOVED) -> None:

@@ -1,9 +1,12 @@
 """What users may rely on stays, and former names work with a warning."""
 
+import ast
 import asyncio
 import importlib
+import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -22,12 +25,36 @@ def test_no_entry_of_the_public_surface_has_gone():
 
 @pytest.mark.parametrize("name", MOVED)
 @pytest.mark.filterwarnings("ignore:konductor_core.explaining is deprecated")
-def test_a_former_module_has_the_names_of_the_present_one(name):
+def test_a_former_module_warns(name):
     sys.modules.pop(f"konductor_core.{name}", None)
     with pytest.warns(DeprecationWarning, match=f"konductor_core.{name} is deprecated: use"):
-        former = importlib.import_module(f"konductor_core.{name}")
-    present = importlib.import_module(f"konductor_core.{MOVED[name]}")
-    assert all(getattr(former, each) is getattr(present, each) for each in getattr(present, "__all__", ()))
+        importlib.import_module(f"konductor_core.{name}")
+
+
+INTERNAL = {
+    "async_lease.withdrawn_if_cancelled",
+    "handles.permits.withdrawn_if_interrupted",
+    "explaining.remedies.Remedies",
+}
+"""Names that took internal objects of their release as arguments, so that nothing can stand in for them."""
+
+
+def exported(path):
+    assignments = (node for node in ast.parse(path.read_text()).body if isinstance(node, ast.Assign))
+    return next((ast.literal_eval(node.value) for node in assignments if ast.unparse(node.targets[0]) == "__all__"), [])
+
+
+@pytest.mark.extended
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_public_and_former_modules_have_the_names_that_they_had_in_the_release(past):
+    root, checked, gone = Path(past.split(os.pathsep)[0], "konductor_core"), 0, set()
+    for name in ("", "aio", "client", "errors", "models", "storage.acl", *MOVED):
+        folder = root / name.replace(".", "/")
+        for path in filter(Path.is_file, (folder.with_suffix(".py"), folder / "__init__.py")):
+            module, names = importlib.import_module(f"konductor_core.{name}".rstrip(".")), exported(path)
+            gone |= {f"{name}.{each}" for each in names if not hasattr(module, each)}
+            checked += len(names)
+    assert (gone - INTERNAL, checked > 100) == (set(), True)
 
 
 @pytest.mark.parametrize(
