@@ -68,6 +68,7 @@ def runtime(lock: Path) -> None:
     loaded = [*LIBRARIES.glob("libpython*"), *STDLIB.glob("lib-dynload/*.so")]
     _run(tools / "bin/patchelf", "--remove-rpath", *loaded)
     _compile(STDLIB)
+    _drop_docstrings(STDLIB)
     _write_image()
 
 
@@ -79,6 +80,7 @@ def packages(lock: Path) -> None:
     if (PACKAGES / "kubernetes").is_dir():
         _drop_unused_models()
     _compile(PACKAGES)
+    _drop_docstrings(PACKAGES / "redis", PACKAGES / "click")
 
 
 def programs(wheel: Path, *names: str) -> None:
@@ -128,6 +130,13 @@ def _compile(*folders: Path) -> None:
     """Compile all modules. Python uses the byte code as it is: it looks neither at the source nor at its time."""
     # Without -f, the modules that compileall itself imports would keep byte code that is checked by time.
     _run(PYTHON, "-m", "compileall", "-q", "-f", "--invalidation-mode", "unchecked-hash", *sorted(folders))
+
+
+def _drop_docstrings(*folders: Path) -> None:
+    """Replace the byte code by that of `python -OO`. The docstrings would take 2 MB in each process."""
+    _run(PYTHON, "-m", "compileall", "-q", "-o2", "--invalidation-mode", "unchecked-hash", *folders)
+    for path in [path for folder in folders for path in folder.rglob("*.opt-2.pyc")]:
+        path.replace(path.with_name(path.name.replace(".opt-2", "")))
 
 
 def _write_image() -> None:

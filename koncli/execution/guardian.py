@@ -17,6 +17,8 @@ import math
 import os
 import select
 import signal
+import socket
+import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -24,8 +26,7 @@ from koncli.execution import processes
 from konductor_core.values.clock import boottime
 
 if TYPE_CHECKING:
-    import socket
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
     from koncli.execution.processes import Program
 
@@ -41,6 +42,11 @@ GROUP_MEMORY = 1.0
 """Seconds after its own copy of a signal in which the guardian expects koncli to report the same one."""
 LONGEST_SLEEP = 1.0
 """Seconds between two checks of the clock, at most: timers stand still while the machine sleeps."""
+
+_MAIN = (
+    "import os, sys; sys.path[:] = sys.argv[1].split(os.pathsep); "
+    "from koncli.execution.guardian import main; main(*sys.argv[2:])"
+)
 
 Message = dict[str, Any]
 
@@ -118,11 +124,12 @@ class Guardian:
         """The last moment at which to kill."""
         return self.until - self.margin
 
-    def run(self) -> None:
-        """Wait for the order to start, watch the command, report its end."""
+    def run(self, blocked: Iterable[int] = ()) -> None:
+        """Wait for the order to start, watch the command, report its end. It first unblocks the `blocked` signals."""
         processes.write_signals_to(self._waker, {signal.SIGCHLD} | FORWARDED - self.command.ignored)
         for signum in (signal.SIGTTIN, signal.SIGTTOU):
             signal.signal(signum, signal.SIG_IGN)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, blocked)
         while not self.command.pid or not self._is_over():
             listened = [self._wake, self.channel.fileno()] if self.channel.open else [self._wake]
             ready, _, _ = select.select(listened, [], [], self._time_to_sleep())
@@ -250,14 +257,33 @@ class Guardian:
             self.command.send(signum)
 
 
-def guard(channel: Channel, command: Program) -> NoReturn:
+def become_guardian(channel: Channel, command: Program, blocked: Iterable[int]) -> NoReturn:
+    """Continue a fork of koncli as the guardian, in a new interpreter: the fork would keep twice as much memory."""
+    settings = json.dumps([channel.fileno(), sorted(command.ignored), sorted(blocked)])
+    isolation = ["-I"] if sys.flags.isolated else ["-P", *["-E"] * sys.flags.ignore_environment]
+    python = [sys.executable, "-S", f"-Xutf8={sys.flags.utf8_mode}", *isolation, "-c", _MAIN]
+    if sys.executable and not getattr(sys, "frozen", False):
+        with suppress(OSError):
+            os.set_inheritable(channel.fileno(), True)  # noqa: FBT003 - the standard library's
+            os.execv(python[0], [*python, os.pathsep.join(sys.path), settings, command.path, *command.argv])  # noqa: S606 - Python
+    guard(channel, command, blocked)
+
+
+def main(settings: str, path: str, *argv: str) -> NoReturn:
+    """Be the guardian that `become_guardian` has started."""
+    descriptor, ignored, blocked = json.loads(settings)
+    guard(Channel(socket.socket(fileno=descriptor)), processes.Program(path, argv, ignored=frozenset(ignored)), blocked)
+
+
+def guard(channel: Channel, command: Program, blocked: Iterable[int] = ()) -> NoReturn:
     """Be the guardian of a command, and exit after it."""
     code = 1
     try:
+        os.set_inheritable(channel.fileno(), False)  # noqa: FBT003 - the standard library's
         processes.set_name("koncli-guardian")
         processes.adopt_orphans()
         processes.continue_after_parent()
-        Guardian(channel, command).run()
+        Guardian(channel, command).run(blocked)
         code = 0
     finally:
         # An error here must neither leave the command alone nor return into koncli's own code.

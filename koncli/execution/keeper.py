@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import os
 import select
 import signal
@@ -12,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Self
 
 from koncli.execution import processes
-from koncli.execution.guardian import FORWARDED, Channel, guard
+from koncli.execution.guardian import FORWARDED, Channel, become_guardian
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import HEARTBEAT
 
@@ -80,11 +79,14 @@ class Keeper:
         processes.adopt_orphans()
         ignored = frozenset(signum for signum in FORWARDED if signal.getsignal(signum) is signal.SIG_IGN)
         ours, theirs = map(Channel, socket.socketpair())
-        gc.freeze()  # a collection would write to all objects, and so copy the pages that both processes share
-        pid = os.fork()
-        if pid == 0:
-            ours.close()
-            guard(theirs, processes.Program(path, argv, ignored=ignored))
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, FORWARDED)
+        try:
+            pid = os.fork()
+            if pid == 0:
+                ours.close()
+                become_guardian(theirs, processes.Program(path, argv, ignored=ignored), FORWARDED - mask)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         theirs.close()
         return cls(ours, pid, say)
 

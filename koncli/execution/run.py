@@ -1,7 +1,6 @@
 """Run a command under leases: `koncli exec` and `koncli once run`.
 
-The library and redis-py are imported after the guardian's fork, so that only one of the two processes has them in
-memory. The guardian must not share threads and connections either.
+The guardian is started first: it must not share threads and connections, and starts while redis-py is imported.
 """
 
 from __future__ import annotations

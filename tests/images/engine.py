@@ -36,11 +36,12 @@ class Engine(Podman):
             needs.skip("podman with the right to run containers", "a machine or container that allows them")
 
     def run(
-        self, image: str, *command: str, args: Sequence[str] = (), **variables: str
+        self, image: str, *command: str, args: Sequence[str] = (), memory: str = "", **variables: str
     ) -> subprocess.CompletedProcess[str]:
         """Run a container with the `command`, `args` and variables of a pod, on the network of this machine."""
         env = [f"--env={name}={value}" for name, value in variables.items()]
         entry = [f"--entrypoint={each}" for each in command[:1]]
+        env += [f"--memory={memory}", f"--memory-swap={memory}"] if memory else []
         return self.call("run", "--rm", "--network=host", *_CONFINED, *env, *entry, image, *command[1:], *args)
 
     def fresh(self, script: str, *folders: Path) -> subprocess.CompletedProcess[str]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import pytest
 
+from konductor_webhook.injection.limits import KONCLI_MEMORY
 from tests.deploy.rendering import ROOT
 from tests.images.engine import Engine
 from tools.podman import DOCKERFILE
@@ -63,6 +64,13 @@ def test_koncli_runs_confined_in_every_image(engine: Engine, url: str, image: st
         assert done.returncode == 0, done.stderr
 
 
+def test_exec_fits_into_the_memory_limit_that_the_webhook_asks_for(engine, url):
+    script = "koncli mutex create m && exec koncli exec --mutex m -- sleep 1"
+    memory = KONCLI_MEMORY.removesuffix("i")
+    done = engine.run(tag("koncli"), "sh", "-c", script, memory=memory, KONDUCTOR_REDIS_URL=url)
+    assert done.returncode == 0, done.stderr
+
+
 def test_the_image_of_koncli_takes_arguments_or_a_script(engine: Engine) -> None:
     assert engine.run(tag("koncli"), args=["--version"]).stdout == f"koncli {VERSION}\n"
     assert engine.run(tag("koncli"), "sh", "-c", "koncli --version && id -u").stdout == f"koncli {VERSION}\n65532\n"
@@ -84,7 +92,7 @@ def test_an_image_gets_koncli_by_one_line_even_if_it_is_empty(engine: Engine, ur
 
 @pytest.mark.parametrize("source", ["README", "wheel"])
 def test_with_nothing_but_python_an_installation_rehearses_the_etl_example(engine: Engine, source, tmp_path) -> None:
-    """From a clone by the README's line, or from the wheel. Neither brings the layout of the graph."""
+    """From a clone by the README's line, or from the wheel. Neither needs the wheel of the graph's layout."""
     (line,) = re.findall(r"(?m)^pip install .*", (ROOT / "README.md").read_text(encoding="utf-8"))
     subprocess.run(["git", "-C", ROOT, "checkout-index", "--all", f"--prefix={tmp_path}/"], check=True)
     install = f"cd {tmp_path} && {line}"
