@@ -12,6 +12,7 @@ from typing import Any, Final
 import yaml
 
 from konductor_core.values.durations import DURATION_PATTERN
+from konductor_webhook.injection.environment import POD_VARIABLES
 
 __all__ = ["comments", "values_schema"]
 
@@ -56,6 +57,7 @@ _MORE: Final[dict[str, dict[str, Any]]] = {
     "webhook.sidecar.resources": {"minLength": 1},
     "webhook.sidecar.user": {"type": ["string", "integer"], "minimum": 1, "pattern": "^(none|[1-9][0-9]*)$"},
     "webhook.connect": {"enum": ["all", "detected"]},
+    "webhook.podVariables": {"items": {"enum": [*POD_VARIABLES]}},
     "controller.scriptRights": {"type": ["string", "array"], "pattern": "^(keep|none|all)$", "items": _NAMESPACE},
     "controller.quotas.connections": _QUOTA,
     "controller.quotas.memory": _QUOTA,

@@ -221,6 +221,8 @@ spec:
               value: init
             - name: KONDUCTOR_CONNECT
               value: all
+            - name: KONDUCTOR_POD_VARIABLES
+              value: POD_NAME,POD_NAMESPACE,POD_UID,NODE_NAME
             # Only its port is used: warnings about service meshes name it.
             - name: KONDUCTOR_REDIS_URL
               value: rediss://konductor-redis.konductor-system.svc:6380/0

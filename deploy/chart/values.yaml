@@ -100,6 +100,9 @@ webhook:
   # Containers that get the connection to Redis in a pod that waits, acquires or arrives, and has no annotation
   # konductor.io/connect: all, or detected, those whose image, command, arguments or variables name koncli or Konductor.
   connect: all
+  # Variables without the prefix KONDUCTOR_ that the containers of such a pod get, unless they set them in `env`. They
+  # override the ENV of an image: leave out those that your images define.
+  podVariables: [POD_NAME, POD_NAMESPACE, POD_UID, NODE_NAME]
   # The containers that it adds to pods.
   sidecar:
     # Requests and limits of each container, as resource=request:limit. The annotation konductor.io/resources overrides

@@ -47,6 +47,22 @@ def test_so_does_the_connection_of_a_pod_without_annotations():
     assert not injection.warnings
 
 
+@pytest.mark.parametrize("names", [(), ("POD_NAME", "POD_UID")])
+def test_the_administrator_chooses_the_variables_that_override_those_of_an_image(names):
+    variables = env(named(inject(pod(MUTEX), replace(DEFAULTS, pod_variables=names)).pod, "app"))
+    assert tuple(name for name in variables if not name.startswith("KONDUCTOR_")) == names
+    assert "KONDUCTOR_NODE_NAME" in variables
+
+
+@pytest.mark.parametrize("annotations", [None, MUTEX])
+@pytest.mark.parametrize(
+    "program, limit, warns", [("koncli", "24Mi", True), ("koncli", "32Mi", False), ("app", "24Mi", False)]
+)
+def test_a_memory_limit_that_is_too_low_for_koncli_gets_a_warning(annotations, program, limit, warns):
+    app = container(command=[program, "exec"], resources={"limits": {"memory": limit}})
+    assert ("koncli needs 32Mi" in str(admitted(pod(annotations, containers=[app])).warnings)) == warns
+
+
 def with_range(whole, own, **bounds):
     filled = {"default": {"cpu": "1", "memory": "512Mi"}, "defaultRequest": {"cpu": "100m", "memory": "256Mi"}}
     limits = limits_of([{"spec": {"limits": [{"type": "Container", **filled, **bounds}]}}], [])

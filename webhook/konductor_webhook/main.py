@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from konductor_core import __version__
-from konductor_core.errors import InvalidInput, KonductorError, install, quoted
+from konductor_core.errors import InvalidInput, KonductorError, install, quoted, refuse_unknown
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_core.settings.config import IN_CLUSTER_URL
 from konductor_core.settings.logs import FORMATS, LEVELS, set_up_logging
@@ -20,6 +20,7 @@ from konductor_core.values.durations import SECOND, to_ms
 from konductor_core.values.names import check_namespace
 from konductor_core.values.quantities import Amount
 from konductor_webhook.injection.containers import SLIM_IMAGE, Defaults
+from konductor_webhook.injection.environment import POD_VARIABLES
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -74,6 +75,12 @@ def _option(name: str, variable: str, text: str, **more: Any) -> Callable[[_Comm
     type=click.Choice(("all", "detected")),
 )
 @_option(
+    "--pod-variables",
+    "KONDUCTOR_POD_VARIABLES",
+    "Variables without the prefix KONDUCTOR_ that containers get, or 'none'. They override those of an image.",
+    default=",".join(POD_VARIABLES),
+)
+@_option(
     "--redis-url",
     "KONDUCTOR_REDIS_URL",
     "URL of Redis. The webhook only uses its port, in warnings about service meshes.",
@@ -120,10 +127,17 @@ def command(log_level: str, log_format: str, **options: Any) -> None:  # noqa: A
         run_as_user=_user(options["run_as_user"]),
         wait_mode=options["wait_mode"],
         connect=options["connect"],
+        pod_variables=_pod_variables(options["pod_variables"]),
         **_redis(options["redis_url"]),
     )
     namespace = check_namespace(options["namespace"], "--namespace")
     asyncio.run(_run(defaults, namespace, options["certificates"], _listening(options)))
+
+
+def _pod_variables(text: str) -> tuple[str, ...]:
+    names = () if text == "none" else tuple(name.strip() for name in text.split(","))
+    refuse_unknown(names, POD_VARIABLES, "--pod-variables", "variable")
+    return names
 
 
 def _user(text: str) -> int | None:

@@ -63,6 +63,8 @@ spec:
               value: {{ .Values.webhook.waitMode }}
             - name: KONDUCTOR_CONNECT
               value: {{ .Values.webhook.connect }}
+            - name: KONDUCTOR_POD_VARIABLES
+              value: {{ join "," .Values.webhook.podVariables | default "none" }}
             {{- with .Values.webhook.clientCA }}
             - name: KONDUCTOR_WEBHOOK_CLIENT_CA
               value: {{ . | quote }}

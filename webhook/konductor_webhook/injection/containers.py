@@ -18,6 +18,7 @@ from konductor_core.values.durations import to_text
 from konductor_core.values.names import LABEL_MAX
 from konductor_core.values.quantities import Amount, milli
 from konductor_core.values.shapes import items, mapping, named
+from konductor_webhook.injection.environment import POD_VARIABLES
 from konductor_webhook.injection.limits import Limits
 
 if TYPE_CHECKING:
@@ -84,7 +85,8 @@ class Defaults:
     `redis_service` is its name if only the cluster's DNS knows that.
     `namespace` is the metadata of the pod's namespace, empty if unknown, and `limits` has its limits for containers.
     `wait_mode` applies to pods that name none. `windows` names semaphores of the namespace that have a window.
-    `connect` chooses the containers that get the connection in pods that name none.
+    `connect` chooses the containers that get the connection in pods that name none. `pod_variables` are the variables
+    without Konductor's prefix that containers get.
     """
 
     image: str
@@ -98,6 +100,7 @@ class Defaults:
     wait_mode: WaitMode = "init"
     windows: frozenset[str] = frozenset()
     connect: Literal["all", "detected"] = "all"
+    pod_variables: tuple[str, ...] = POD_VARIABLES
 
 
 def container_name(verb: str, each: Target) -> str:

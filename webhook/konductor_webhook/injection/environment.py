@@ -37,6 +37,7 @@ __all__ = [
     "JOB_NAME",
     "JOB_UID",
     "NO_JOB",
+    "POD_VARIABLES",
     "PodJob",
     "environment",
     "job_of",
@@ -102,6 +103,7 @@ _IDENTITY: Final = (
 """The prefix protects the app's variables: `env` overrides equal names from `envFrom` and the image."""
 _PLAIN: Final = tuple({**each, "name": each["name"].removeprefix("KONDUCTOR_")} for each in _IDENTITY)
 """The same without the prefix, for apps and for koncli of the first release."""
+POD_VARIABLES: Final[tuple[str, ...]] = tuple(each["name"] for each in _PLAIN)
 
 
 def job_of(metadata: Json) -> tuple[str, str]:
@@ -139,10 +141,12 @@ def environment(metadata: Json, wanted: Coordination, job: PodJob = NO_JOB) -> l
     return [*groups, _arrival(metadata)]
 
 
-def plain_identity(container: Json, path: str) -> list[tuple[dict[str, Any], ...]]:
-    """Return `POD_NAME` and the like in groups of `with_missing`, except those that the `envFrom` may define."""
+def plain_identity(
+    container: Json, path: str, names: Collection[str] = POD_VARIABLES
+) -> list[tuple[dict[str, Any], ...]]:
+    """Return the variables of these `names` in groups of `with_missing`, except those that the `envFrom` may define."""
     prefixes = tuple(text(each, "prefix", f"{path}envFrom.") for each in items(container, "envFrom", path))
-    return [(each,) for each in _PLAIN if not each["name"].startswith(prefixes)]
+    return [(each,) for each in _PLAIN if each["name"] in names and not each["name"].startswith(prefixes)]
 
 
 _FIELDS: Final = {

@@ -55,7 +55,7 @@ from konductor_webhook.injection.environment import (
     with_missing,
     work_annotations,
 )
-from konductor_webhook.injection.limits import enough_memory, fitted
+from konductor_webhook.injection.limits import enough_memory, fitted, starved
 from konductor_webhook.injection.meshes import PROXIES, mesh_warnings
 from konductor_webhook.injection.mounts import RUN_MOUNT, moved_mounts, with_mount
 from konductor_webhook.injection.placement import (
@@ -135,7 +135,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     variables = environment({**metadata, "annotations": plain}, wanted, job)
     connected = _with_variables(spec, wanted, variables, defaults)
     if not wanted.asks:
-        warned = tuple(f"konductor: {each}" for each in unknown_containers(wanted, spec))
+        warned = tuple(f"konductor: {each}" for each in (*unknown_containers(wanted, spec), *starved(spec)))
         return Injection(_with(pod, plain, _with_volumes(connected)), wanted, warned)
     check_pod(wanted, spec)
     resources, raised = _resources(spec, wanted, defaults)
@@ -153,7 +153,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         hold=hold,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
     )
-    found = [*doubted, *warnings_about(wanted, spec)]
+    found = [*doubted, *warnings_about(wanted, spec), *starved(spec)]
     if wanted.early_release and not builder.is_current:
         found.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
     if wanted.adds_containers:
@@ -227,7 +227,8 @@ def _with_variables(
     def connected(container: Json, path: str) -> Json:
         if container["name"] in PROXIES:
             return container
-        plain = () if path == "spec.initContainers." and is_ours(container) else plain_identity(container, path)
+        is_added = path == "spec.initContainers." and is_ours(container)
+        plain = () if is_added else plain_identity(container, path, defaults.pod_variables)
         known = with_missing(container, [*variables, *plain], path)
         if not uses_redis(container, wanted, added, path, is_strict=defaults.connect == "detected"):
             return known

@@ -6,6 +6,7 @@ pod would name no annotation.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
@@ -20,10 +21,12 @@ if TYPE_CHECKING:
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["Limits", "enough_memory", "fit", "fitted", "limits_of", "problems", "quantity", "size_of"]
+__all__ = ["Limits", "enough_memory", "fit", "fitted", "limits_of", "problems", "quantity", "size_of", "starved"]
 
 _PARTS: Final = ("requests", "limits")
 
+KONCLI_MEMORY: Final = "32Mi"
+"""The least memory limit under which `koncli exec` of Konductor's images runs a small command."""
 LEAST_MEMORY: Final = "48Mi"
 """The smallest memory limit of an added container: a keeper with its API and its hook, and some room."""
 
@@ -125,6 +128,22 @@ def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amou
             else f"added containers need {LEAST_MEMORY} of memory, and a LimitRange allows {raised.limit}: raise that"
         )
     return tuple(found), warnings
+
+
+def starved(spec: Json) -> list[str]:
+    """Return a warning for each container whose command names koncli, and whose memory limit is too low for that."""
+    warnings = []
+    for key in ("initContainers", "containers"):
+        for container in named(spec, key, "spec."):
+            resources = container.get("resources")
+            limits = resources.get("limits") if isinstance(resources, Mapping) else None
+            limit = limits.get("memory") if isinstance(limits, Mapping) else None
+            if limit and 0 < size_of(limit) < size_of(KONCLI_MEMORY):
+                program = str([container.get(field) for field in ("image", "command", "args")])
+                if "koncli" in program:
+                    text = f"container {container['name']} has a memory limit of {limit}"
+                    warnings.append(f"{text}, and koncli needs {KONCLI_MEMORY}: raise the limit")
+    return warnings
 
 
 def fit(amount: Amount, limits: Limits) -> Amount:
