@@ -3,10 +3,9 @@
 chart/templates/, chart/values.yaml    written by hand: the one source of all manifests
 chart/files/crds/                      the definitions, for the chart and for kustomize
 chart/files/dashboard.json             the Grafana dashboard
-chart/files/functions.lua              the functions that Redis loads as it starts, likewise
 chart/templates/webhook-configuration.yaml    what the API server is told about the webhook
 chart/values.schema.json               what values may be given
-crds/                                  links to the definitions, for kubectl apply -f
+crds/                                  copies of the definitions, for kubectl apply -f
 base/                                  the chart with its default values and without those files, for kubectl apply -k
 kustomization.yaml                     puts them together
 """
@@ -28,11 +27,10 @@ from konductor_core.storage import acl
 from konductor_webhook.server.configuration import configurations
 from tools.binaries import find
 from tools.dashboard import dashboard
-from tools.lua_library import build
 from tools.stamps import stamped
 from tools.values_schema import values_schema
 
-__all__ = ["CHART", "NAMESPACE", "links", "manifests", "template"]
+__all__ = ["CHART", "NAMESPACE", "manifests", "template"]
 
 CHART: Final = Path(__file__).resolve().parent.parent / "deploy/chart"
 NAMESPACE: Final = "konductor-system"
@@ -58,24 +56,16 @@ def manifests() -> dict[str, str]:
     files = {f"files/crds/{name}": text for name, text in definitions.items()}
     files["Chart.yaml"] = _KINDS.sub(lambda _: _kinds(), stamped()["deploy/chart/Chart.yaml"])
     files["files/dashboard.json"] = dashboard()
-    files["files/functions.lua"] = build()[1]
     files["files/redis/controller.acl"] = " ".join(acl.controller(bundled=True)) + "\n"
     files["templates/webhook-configuration.yaml"] = _webhook_configurations()
     files["values.schema.json"] = values_schema((CHART / "values.yaml").read_text(encoding="utf-8"))
     base = _base({**files, "files/functions.lua": ""})
     return {
         **{f"deploy/chart/{name}": text for name, text in files.items()},
+        **{f"deploy/crds/{name}": text for name, text in definitions.items()},
         **{f"deploy/base/{name}": text for name, text in base.items()},
         "deploy/kustomization.yaml": _kustomization([*definitions], [*base]),
     }
-
-
-def links() -> dict[str, str]:
-    """Return path (from the repository's root) -> target of every symbolic link in deploy/.
-
-    Each file has one, because kubectl does not follow a link to a folder.
-    """
-    return {f"deploy/crds/{kind.plural}.yaml": f"../chart/files/crds/{kind.plural}.yaml" for kind in crds()}
 
 
 def template(chart: Path, *arguments: str) -> str:

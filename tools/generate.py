@@ -2,7 +2,8 @@
 
     docs/cli.md    every command of koncli, its arguments and options
     docs/annotations.md    every annotation, from where it is declared
-    konductor_core/storage/library.py    the library of Redis Functions
+    deploy/chart/files/functions.lua    the library of Redis Functions, for the chart, kustomize and the wheel
+    konductor_core/storage/library.py    its name and operations
     …/_sync/       the drivers, the handles and the keeper's ledger for threads; see tools/unasync.py
     deploy/        custom resource definitions, and all manifests for kubectl apply -k; see tools/deploy.py
     tests/releases/surface.txt    gets the new entries of the public surface; see tools/surface/
@@ -31,10 +32,10 @@ OWNED: Final = (
 
 def code() -> dict[str, str]:
     """Return path (from the repository's root) -> text of the generated code."""
-    from tools.lua_library import library_module
+    from tools.lua_library import library_files
     from tools.unasync import sync_modules
 
-    return {"konductor_core/storage/library.py": library_module(), **sync_modules()}
+    return {**library_files(), **sync_modules()}
 
 
 def rendered() -> dict[str, str]:
@@ -66,20 +67,12 @@ def main() -> int:
     if check and (stale := [name for name, text in texts.items() if _read(name) != text]):
         return _out_of_date(stale)
     _write(texts)
-    from tools.deploy import links
-
-    texts, targets = rendered(), links()
-    unlinked = [name for name, target in targets.items() if _target(name) != target]
+    texts = rendered()
     stale = [name for name, text in texts.items() if _read(name) != text]
-    left_over = [name for name in _owned() if name not in texts and name not in targets]
-    if check and (wrong := stale + unlinked + left_over):
+    left_over = [name for name in _owned() if name not in texts]
+    if check and (wrong := stale + left_over):
         return _out_of_date(wrong)
     _write(texts)
-    for name in unlinked:
-        (ROOT / name).parent.mkdir(exist_ok=True)
-        (ROOT / name).unlink(missing_ok=True)
-        (ROOT / name).symlink_to(targets[name])
-        print(f"linked {name}")
     for name in left_over:
         (ROOT / name).unlink()
         print(f"removed {name}")
@@ -102,11 +95,6 @@ def _write(texts: dict[str, str]) -> None:
 def _read(name: str) -> str | None:
     path = ROOT / name
     return path.read_text(encoding="utf-8") if path.is_file() else None
-
-
-def _target(name: str) -> str | None:
-    path = ROOT / name
-    return str(path.readlink()) if path.is_symlink() else None
 
 
 def _owned() -> list[str]:

@@ -1,4 +1,4 @@
-"""Build the library of Redis Functions from `lua/`, and write it as a Python module.
+"""Build the library of Redis Functions from `lua/`.
 
 `lua/library.lua` lists its files. A line `--@include name` there is replaced by that file, in a block of its own;
 `--@prelude name` is replaced without one. In a file, `--@export a, b` offers names to the files below it, and
@@ -25,7 +25,7 @@ from konductor_core.values import durations
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["FILES", "OPERATIONS", "build", "library_module"]
+__all__ = ["FILES", "OPERATIONS", "build", "library_files"]
 
 LUA: Final = Path(__file__).resolve().parent.parent / "lua"
 FILES: Final = {
@@ -58,19 +58,23 @@ _MODULE: Final = '''"""The library of Redis Functions. Written by `make generate
 
 from typing import Final
 
+from konductor_core.storage.source import read_source
+
 NAME: Final = "{name}"
 OPERATIONS: Final = (
 {operations})
-SOURCE: Final = """\\
-{source}"""
+SOURCE: Final = read_source()
 '''
 
 
-def library_module() -> str:
-    """Return the text of the Python module."""
+def library_files() -> dict[str, str]:
+    """Return path (from the repository's root) -> text of the library, and of the Python module that names it."""
     name, source = build()
     operations = "".join(f'    "{each}",\n' for each in OPERATIONS)
-    return _MODULE.format(name=name, operations=operations, source=source.replace("\\", "\\\\"))
+    return {
+        "deploy/chart/files/functions.lua": source,
+        "konductor_core/storage/library.py": _MODULE.format(name=name, operations=operations),
+    }
 
 
 def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:

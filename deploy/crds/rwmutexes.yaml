@@ -1,1 +1,434 @@
-../chart/files/crds/rwmutexes.yaml
+# Made by `make generate` from the models in konductor_core/models. Do not edit.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: rwmutexes.konductor.io
+  labels:
+    app.kubernetes.io/part-of: konductor
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: konductor.io
+  scope: Namespaced
+  names:
+    kind: RWMutex
+    listKind: RWMutexList
+    plural: rwmutexes
+    singular: rwmutex
+    shortNames:
+    - rwm
+    categories:
+    - konductor
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Writer
+      type: string
+      jsonPath: .status.writer
+    - name: Readers
+      type: integer
+      jsonPath: .status.readers
+    - name: Waiting
+      type: integer
+      jsonPath: .status.waiting
+    - name: Phase
+      type: string
+      jsonPath: .status.phase
+    - name: Key
+      type: string
+      jsonPath: .status.key
+      priority: 1
+    - name: Age
+      type: date
+      jsonPath: .metadata.creationTimestamp
+    schema:
+      openAPIV3Schema:
+        type: object
+        description: A lock that many readers or one writer hold at a time, granted in arrival order.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            type: object
+            description: The desired state.
+            properties:
+              ttl:
+                description: The TTL of a lease unless it is renewed; 0 means until it is released.
+                type: string
+                pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
+                default: 5m
+              keyed:
+                description: Give each key a state of its own, such as each night or each customer.
+                type: boolean
+                default: false
+              keyTTL:
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
+                type: string
+                pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
+              maxBypass:
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+                pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
+            x-kubernetes-validations:
+            - rule: '!has(self.keyTTL) || self.keyed'
+              message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
+            - rule: '!has(self.ttl) || self.ttl.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'ttl must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for 1d,
+                168h for 1w'
+            - rule: '!has(self.ttl) || !self.ttl.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.ttl)
+                >= duration(''0s'') && duration(self.ttl) <= duration(''87600h''))'
+              message: ttl must be at most ten years (87600h)
+            - rule: '!has(self.keyTTL) || self.keyTTL.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'keyTTL must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for
+                1d, 168h for 1w'
+            - rule: '!has(self.keyTTL) || !self.keyTTL.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.keyTTL)
+                >= duration(''1s'') && duration(self.keyTTL) <= duration(''87600h''))'
+              message: keyTTL must be at least 1s; keyTTL must be at most ten years (87600h)
+            - rule: '!has(self.maxBypass) || self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxBypass must be forever or a duration like 30s, 1h30m or 500ms, in lower case and without spaces:
+                write 24h for 1d, 168h for 1w'
+            - rule: '!has(self.maxBypass) || !self.maxBypass.matches(r''^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')
+                || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
+                <= duration(''87600h''))'
+              message: maxBypass must be at most ten years (87600h)
+          status:
+            type: object
+            description: The state that the controller observed last.
+            properties:
+              key: &id001
+                description: For a keyed object, the key that this status describes.
+                type: string
+              epoch: &id002
+                description: The epoch of the object. A new epoch starts with nothing held and nothing arrived.
+                type: string
+              createdAt: &id003
+                description: The time at which this epoch began.
+                type: string
+                format: date-time
+              ttl: &id004
+                description: The TTL of a lease unless it is renewed; 0 means until it is released.
+                type: string
+              keyed: &id005
+                description: Give each key a state of its own, such as each night or each customer.
+                type: boolean
+              keyTTL: &id006
+                description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
+                  leases; otherwise 168h.
+                type: string
+              maxBypass: &id007
+                description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
+                  forever is no limit.
+                type: string
+              waiting: &id008
+                description: The number of queued requests.
+                type: integer
+                format: int64
+              holdersTotal: &id009
+                description: The number of leases, listed or not.
+                type: integer
+                format: int64
+              holders: &id010
+                description: The holders.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    holder:
+                      description: The name of the holder.
+                      type: string
+                    mode:
+                      description: 'The mode of an RWMutex: read or write.'
+                      type: string
+                    permits:
+                      description: The number of permits.
+                      type: integer
+                      format: int64
+                    slots:
+                      description: The names of its permits, if they have names.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items:
+                        type: string
+                        pattern: ^[^\s,]+$
+                        maxLength: 128
+                    token:
+                      description: The fencing token of the grant.
+                      type: integer
+                      format: int64
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    expires:
+                      description: The time at which it expires unless renewed; absent if it never does.
+                      type: string
+                      format: date-time
+                    ttl:
+                      description: The TTL of a renewal; 0s if it needs none.
+                      type: string
+                    pod:
+                      description: The pod, where known.
+                      type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
+                    uid:
+                      description: The uid of the pod.
+                      type: string
+                    node:
+                      description: The node of the pod.
+                      type: string
+                    within:
+                      description: Outside pods, the holder of the enclosing koncli exec.
+                      type: string
+                    pending:
+                      description: Granted to a waiter that has not confirmed it yet.
+                      type: boolean
+                    client:
+                      description: The ID of the client that holds the lease.
+                      type: string
+                    members:
+                      description: The pods and clients that share the lease.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          pod:
+                            description: The pod, where known.
+                            type: string
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          node:
+                            description: The node of the pod.
+                            type: string
+                          client:
+                            description: The ID of the client, unless it is the pod itself.
+                            type: string
+                    hold:
+                      description: True if konductor.io/hold-until keeps it between pods.
+                      type: boolean
+                    supersededBy:
+                      description: The newer holder that has asked it to stop.
+                      type: string
+              waiters: &id011
+                description: The waiters.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    holder:
+                      description: The holder that waits.
+                      type: string
+                    mode:
+                      description: 'The mode of an RWMutex: read or write.'
+                      type: string
+                    permits:
+                      description: The number of permits requested.
+                      type: integer
+                      format: int64
+                    priority:
+                      description: The priority; higher ones are served first.
+                      type: integer
+                      format: int64
+                    position:
+                      description: The position in the queue, from 1.
+                      type: integer
+                      format: int64
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    request:
+                      description: The ID of the request.
+                      type: string
+                    pod:
+                      description: The pod, where known.
+                      type: string
+                    namespace:
+                      description: The namespace of the pod, if it is another.
+                      type: string
+                    within:
+                      description: Outside pods, the holder of the enclosing koncli exec.
+                      type: string
+                    followers:
+                      description: The other members of the holder that wait with it.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          pod:
+                            description: The pod, where known.
+                            type: string
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          node:
+                            description: The node of the pod.
+                            type: string
+                          client:
+                            description: The ID of the client, unless it is the pod itself.
+                            type: string
+              namespaces: &id012
+                description: Use and waits by namespace, if it is shared or has maxPerNamespace.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    namespace:
+                      description: The namespace.
+                      type: string
+                    inUse:
+                      description: Its permits of a semaphore, or its holders of a lock.
+                      type: integer
+                      format: int64
+                    waiting:
+                      description: The number of its queued requests.
+                      type: integer
+                      format: int64
+              pauses: &id013
+                description: The pauses of the object and of the key, the one that ends last first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The paused key; absent if the whole object is paused.
+                      type: string
+                    reason:
+                      description: The reason that was given.
+                      type: string
+                    by:
+                      description: The pod or user that paused it.
+                      type: string
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    until:
+                      description: The end time; absent if it lasts until a resume.
+                      type: string
+                      format: date-time
+              counters: &id014
+                description: Counters since the object was created or reset.
+                type: object
+                additionalProperties:
+                  type: integer
+                  format: int64
+              phase: &id015
+                type: string
+                enum:
+                - Unlocked
+                - ReadLocked
+                - WriteLocked
+                - Paused
+                description: WriteLocked with a writer, ReadLocked with readers, else Paused or Unlocked.
+              writer: &id016
+                type: string
+                description: The writer; absent if there is none.
+              readers: &id017
+                type: integer
+                format: int64
+                description: The number of readers.
+              keys:
+                type: array
+                description: 'Keys of a keyed object, the newest first: the busiest and those used last.'
+                items:
+                  type: object
+                  properties:
+                    key: *id001
+                    epoch: *id002
+                    createdAt: *id003
+                    ttl: *id004
+                    keyed: *id005
+                    keyTTL: *id006
+                    maxBypass: *id007
+                    waiting: *id008
+                    holdersTotal: *id009
+                    holders: *id010
+                    waiters: *id011
+                    namespaces: *id012
+                    pauses: *id013
+                    counters: *id014
+                    phase: *id015
+                    writer: *id016
+                    readers: *id017
+              keysTotal:
+                type: integer
+                format: int64
+                description: The number of keys that are not forgotten yet.
+              keysBusy:
+                type: integer
+                format: int64
+                description: The number of keys that are held, waited for or paused.
+              longestTTL:
+                type: string
+                description: The longest TTL that a lease of any key has had.
+              observedGeneration:
+                type: integer
+                format: int64
+                description: The generation of the spec that this status is about.
+              observedEvent:
+                type: string
+                description: The last entry of the object's history that was reported as an Event, where needed.
+              conditions:
+                type: array
+                description: The conditions of the object, for kubectl wait --for=condition=...
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - type
+                items:
+                  type: object
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - lastTransitionTime
+                  properties:
+                    type:
+                      type: string
+                      description: The type of the condition.
+                    status:
+                      type: string
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                      description: True if the condition holds.
+                    reason:
+                      type: string
+                      description: The reason, in one CamelCase word.
+                    message:
+                      type: string
+                      description: The reason, for people.
+                    lastTransitionTime:
+                      type: string
+                      format: date-time
+                      description: Its last change.
+                    observedGeneration:
+                      type: integer
+                      format: int64
+                      description: Its generation.
+            default:
+              conditions:
+              - type: Ready
+                status: Unknown
+                reason: Pending
+                message: The controller has not read it yet.
+                lastTransitionTime: '1970-01-01T00:00:00Z'
+        x-kubernetes-validations:
+        - rule: (has(self.spec) && self.spec.keyed) == (has(oldSelf.spec) && oldSelf.spec.keyed)
+          message: 'keyed cannot be changed: delete the object and create it again'

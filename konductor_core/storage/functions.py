@@ -1,6 +1,6 @@
 """The Redis Functions that do all the work. The header of each file in `lua/` lists its key, arguments and reply.
 
-`make generate` builds them into the module `library`, so a process has the text in memory. It can load the functions,
+`make generate` builds them into one text, which the module `library` keeps in memory. So a process can load them,
 and release its leases, after the package was upgraded or removed on disk, or with no file descriptor left.
 """
 

@@ -34,7 +34,9 @@ def release(request):
 @pytest.fixture(scope="session")
 def past(release, tmp_path_factory):
     """Return a PYTHONPATH with the code of the release."""
-    archive = _git("archive", "--format=zip", release, "konductor_core", "koncli", "sidecar", "webhook", "lua")
+    archive = _git(
+        "archive", "--format=zip", release, "konductor_core", "koncli", "sidecar", "webhook", "lua", "deploy"
+    )
     if archive.returncode:
         needs.skip("the code of earlier releases", "git fetch --unshallow --tags")
     folder = tmp_path_factory.mktemp("past")
