@@ -348,7 +348,7 @@ spec:
                 - Available
                 - Held
                 - Paused
-                description: Held while it has a holder, else Paused or Available.
+                description: Paused in a pause, Held while it has a holder, else Available.
               holder: &id018
                 type: string
                 description: The holder; absent if there is none.

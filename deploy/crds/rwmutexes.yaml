@@ -335,7 +335,7 @@ spec:
                 - ReadLocked
                 - WriteLocked
                 - Paused
-                description: WriteLocked with a writer, ReadLocked with readers, else Paused or Unlocked.
+                description: Paused in a pause, WriteLocked with a writer, ReadLocked with readers.
               writer: &id016
                 type: string
                 description: The writer; absent if there is none.

@@ -24,6 +24,7 @@ from koncli.verbs.pauses import add_pauses
 from koncli.verbs.permits import add_force_release, add_holders, add_release, add_renew
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.identity import Kind
+from konductor_core.values.names import unescaped
 
 if TYPE_CHECKING:
     from koncli.app import App
@@ -38,6 +39,7 @@ def _overrides(texts: tuple[str, ...]) -> dict[str, int]:
         key, _, permits = text.rpartition("=")
         if not (key and permits.isascii() and permits.isdecimal() and len(permits) < 20):
             raise InvalidInput(f"--override {quoted(text)} is not KEY=PERMITS: write it like acme=10")
+        key = unescaped(key, "--override")
         if key in overrides:
             raise InvalidInput(f"--override names the key {quoted(key)} twice: take one out")
         overrides[key] = int(permits)

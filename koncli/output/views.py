@@ -120,7 +120,7 @@ def _semaphore_fields(status: SemaphoreStatus) -> Fields:
         *limit,
         ("Slots", ", ".join(spec.slots)),
         ("Draining", ", ".join(slot for lease in status.holders for slot in lease.slots if slot not in spec.slots)),
-        ("Overrides", ", ".join(f"{override.key}={override.permits}" for override in spec.overrides)),
+        ("Overrides", ", ".join(map(str, spec.overrides))),
         ("Cap", f"{spec.max_per_namespace} per namespace" if spec.max_per_namespace else ""),
         ("Policy", spec.policy),
         ("Max bypass", limit_text(spec.max_bypass_ms)),

@@ -43,4 +43,8 @@ def _settings(handle: Any) -> dict[str, Any]:  # noqa: ANN401 - each kind has it
 
 
 def _shown(value: object) -> str:
-    return "not set" if value is None else one_line(value if isinstance(value, str) else json.dumps(value))
+    return (
+        "not set"
+        if value is None
+        else one_line(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+    )

@@ -7,12 +7,16 @@ from typing import TYPE_CHECKING, cast
 import click
 
 from koncli.arguments.parameters import DURATION, name_argument
+from koncli.output.formats import message
 
 if TYPE_CHECKING:
     from koncli.app import App
     from koncli.arguments.usage import Group
     from konductor_core.handles._sync.pauses import Pausable
     from konductor_core.values.identity import Kind
+
+KEYS_READ = 200
+"""Keys among which a resume looks for those that stay paused."""
 
 
 def add_pauses(group: Group, kind: Kind, name: str) -> None:
@@ -32,6 +36,8 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
         paused = cast("Pausable", app.handle(ref)).pause(duration, reason)
         state = paused.pause.describe(paused.now_ms) if paused.pause else "no longer paused"
         app.report(ref, f"{ref.id} is {state}", paused.to_dict())
+        if paused.pause and paused.pause.key == ref.key and paused.pause.since_ms != paused.now_ms:
+            message("that is an earlier pause, which ends later: to shorten it, resume it first")
 
     @group.command("resume", example=f"koncli {kind.key} resume {name}")
     @name_argument(kind)
@@ -44,3 +50,6 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
         if resumed.pause:
             text += f", but all of {ref.parent.id} is {resumed.pause.describe(resumed.now_ms)}"
         app.report(ref, text, resumed.to_dict())
+        keys = () if ref.key else app.handle(ref).keys(KEYS_READ).statuses
+        if paused := [status.ref.target for status in keys if getattr(status, "pause", None)]:
+            message(f"keys with a pause of their own stay paused: {', '.join(paused)}")

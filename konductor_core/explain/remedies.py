@@ -12,6 +12,7 @@ from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitS
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.identity import Kind
+from konductor_core.values.names import join_key
 from konductor_core.values.pod_names import deployment_of, workloads_of
 
 if TYPE_CHECKING:
@@ -233,7 +234,7 @@ def _redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: in
     shown = spec.to_dict() | {"slots": ",".join(spec.slots)} | ({"maxPerNamespace": cap} if cap else {})
     words = [word for name, option in _TERMS.items() if shown.get(name) for word in (option, str(shown[name]))]
     words += ["--keyed"] if spec.keyed else []
-    words += [word for key, number in overrides.items() for word in ("--override", f"{key}={number}")]
+    words += [word for key, number in overrides.items() for word in ("--override", f"{join_key('', key)[1:]}={number}")]
     words += [word for key, value in status.labels.items() for word in ("-l", f"{key}={value}")]
     return _line("koncli", "semaphore", "create", status.name, "--permits", permits, *words, "-n", status.namespace)
 

@@ -121,6 +121,8 @@ def _asking(graph: WaitGraph, wait: Wait) -> str:
         facts = [f"{facts[0]}; {_starts(status)}"]
     elif isinstance(status, SemaphoreStatus) and status.spec.permits:
         facts = [f"{facts[0]}, {status.available} of {status.spec.permits} {_are(status.available)} free"]
+        draining = [slot for lease in status.holders for slot in lease.slots if slot not in status.spec.slots]
+        facts += [f"removed slots count until they are released: {named(draining)}"] if draining else []
     elif isinstance(status, SemaphoreStatus):
         facts.append("the semaphore is paused, so it gives none")
     next_up = "it is to run it next" if wait.ref.kind == Kind.ONCE else "it is next"

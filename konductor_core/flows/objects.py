@@ -16,7 +16,7 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.identity import Kind
-from konductor_core.values.names import check_name, join_key, unescaped
+from konductor_core.values.names import check_name, unescaped
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ def arguments(spec: Spec) -> tuple[str | int, ...]:
             window_ms, cap = (getattr(spec, name, None) or 0 for name in ("window_ms", "max_per_namespace"))
             conflict = getattr(spec, "on_conflict", "Queue").removeprefix("Queue")
             terms = (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms, cap, conflict)
-            overrides = (f" {join_key('', part.key)[1:]}={part.permits}" for part in getattr(spec, "overrides", ()))
+            overrides = (f" {override}" for override in getattr(spec, "overrides", ()))
             return (*terms, " ".join(getattr(spec, "slots", ())), "".join(overrides))
         case models.BarrierSpec():
             return (spec.expected, spec.quorum or 0, spec.timeout_ms or 0, int(spec.cyclic), key_ttl_ms, on_failure)

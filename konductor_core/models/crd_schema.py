@@ -312,7 +312,7 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
         "available": _shown("integer", "The number of free permits."),
     },
     Kind.LEASE: {
-        "phase": _phase(LeasePhase, "Held while it has a holder, else Paused or Available."),
+        "phase": _phase(LeasePhase, "Paused in a pause, Held while it has a holder, else Available."),
         **_HELD,
         "expires": {
             "type": "string",
@@ -320,9 +320,12 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
             "description": "The earliest expiry of the lease; absent if it never expires.",
         },
     },
-    Kind.MUTEX: {"phase": _phase(MutexPhase, "Locked while it has a holder, else Paused or Unlocked."), **_HELD},
+    Kind.MUTEX: {
+        "phase": _phase(MutexPhase, "Paused in a pause, Locked while it has a holder, else Unlocked."),
+        **_HELD,
+    },
     Kind.RWMUTEX: {
-        "phase": _phase(RWMutexPhase, "WriteLocked with a writer, ReadLocked with readers, else Paused or Unlocked."),
+        "phase": _phase(RWMutexPhase, "Paused in a pause, WriteLocked with a writer, ReadLocked with readers."),
         "writer": _shown("string", "The writer; absent if there is none."),
         "readers": _shown("integer", "The number of readers."),
     },

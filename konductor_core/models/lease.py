@@ -52,8 +52,8 @@ class LeaseStatus(PermitStatus):
 
     @property
     def phase(self) -> LeasePhase:
-        """Held while it has a holder, else Paused or Available."""
-        return "Held" if self.holders_total else "Paused" if self.pauses else "Available"
+        """Paused in a pause, Held while it has a holder, else Available."""
+        return "Paused" if self.pauses else "Held" if self.holders_total else "Available"
 
     def _summary(self) -> dict[str, Any]:
         summary: dict[str, Any] = {"phase": self.phase}

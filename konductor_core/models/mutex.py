@@ -54,8 +54,8 @@ class MutexStatus(PermitStatus):
 
     @property
     def phase(self) -> MutexPhase:
-        """Locked while it has a holder, else Paused or Unlocked."""
-        return "Locked" if self.holders_total else "Paused" if self.pauses else "Unlocked"
+        """Paused in a pause, Locked while it has a holder, else Unlocked."""
+        return "Paused" if self.pauses else "Locked" if self.holders_total else "Unlocked"
 
     def _summary(self) -> dict[str, Any]:
         owner = {"holder": self.first.holder, "token": self.first.token} if self.first else {}

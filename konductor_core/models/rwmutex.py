@@ -50,10 +50,12 @@ class RWMutexStatus(PermitStatus):
 
     @property
     def phase(self) -> RWMutexPhase:
-        """WriteLocked with a writer, ReadLocked with readers, else Paused or Unlocked."""
+        """Paused in a pause, WriteLocked with a writer, ReadLocked with readers."""
+        if self.pauses:
+            return "Paused"
         if self.writer is not None:
             return "WriteLocked"
-        return "ReadLocked" if self.holders_total else "Paused" if self.pauses else "Unlocked"
+        return "ReadLocked" if self.holders_total else "Unlocked"
 
     def _summary(self) -> dict[str, Any]:
         writer = {} if self.writer is None else {"writer": self.writer}

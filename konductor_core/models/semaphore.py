@@ -23,7 +23,7 @@ from konductor_core.models.base import (
 from konductor_core.models.permits import ABOUT_MAX_BYPASS, PermitStatus, Policy
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.identity import Kind
-from konductor_core.values.names import COUNT_MAX, check_key
+from konductor_core.values.names import COUNT_MAX, check_key, join_key
 
 __all__ = ["Override", "SemaphorePhase", "SemaphoreSpec", "SemaphoreStatus"]
 
@@ -62,6 +62,10 @@ class Override(Checked):
 
     def _cross_check(self) -> None:
         check_key(self.key, "overrides: key")
+
+    def __str__(self) -> str:
+        """Return `key=permits`, with the key escaped as in references."""
+        return f"{join_key('', self.key)[1:]}={self.permits}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,6 +29,8 @@ def test_a_refusal_has_the_reason_and_the_time_left(bench, kind):
     assert (handle.status().phase, handle.status().pause.reason) == ("Paused", "HTTP 429")
     assert [handle.resume().action, handle.resume().action] == ["resumed", "unchanged"]
     assert handle.take(1, timeout=0).token
+    handle.pause()
+    assert (handle.status().phase, handle.status().holders_total) == ("Paused", 1)
 
 
 def test_a_pause_without_an_end_has_no_retry_after(bench):

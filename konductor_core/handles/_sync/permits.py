@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 
 from konductor_core import flows, models
+from konductor_core.errors import InvalidInput, quoted
 from konductor_core.flows.permits import Hold
 from konductor_core.handles._sync.base import Handle
 from konductor_core.handles._sync.pauses import Pausable
@@ -228,6 +229,8 @@ class Semaphore(GuardedHandle):
         `InvalidInput`, `Owned`.
         """
         given: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
+        if overrides and not hasattr(overrides, "items"):
+            raise InvalidInput(f"overrides {quoted(overrides)} is not a mapping: write it like {{'acme': 10}}")
         given |= {"slots": slots, "overrides": tuple(models.Override(*pair) for pair in dict(overrides or {}).items())}
         if ttl is not None:
             given["ttl_ms"] = lease_ttl_ms(ttl, endless=True)

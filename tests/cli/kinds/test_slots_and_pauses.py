@@ -36,6 +36,19 @@ def test_what_has_no_meaning_is_refused(cli, options, error):
     assert error in refused.err
 
 
+def test_an_override_names_its_key_as_references_do(cli):
+    cli("semaphore", "create", "x", "--permits", "1", "--keyed", "--override", "a%20b=3")
+    assert cli("semaphore", "acquire", "x/a%20b", "--permits", "3").code == 0
+    assert "a%20b=3" in cli("semaphore", "status", "x").out
+
+
+def test_pauses_that_stay_in_force_are_named(cli):
+    cli("lease", "create", "x", "--keyed")
+    assert cli("lease", "pause", "x/a").err == ""
+    assert "resume it first" in cli("lease", "pause", "x/a", "--for", "1m").err
+    assert "stay paused: x/a" in cli("lease", "resume", "x").err
+
+
 def test_create_prints_what_it_changes(cli):
     cli("semaphore", "create", "x", "--permits", "2", "--ttl", "30m", "--policy", "Backfill")
     updated = cli("semaphore", "create", "x", "--permits", "0")

@@ -361,7 +361,7 @@ spec:
                 - Unlocked
                 - Locked
                 - Paused
-                description: Locked while it has a holder, else Paused or Unlocked.
+                description: Paused in a pause, Locked while it has a holder, else Unlocked.
               holder: &id020
                 type: string
                 description: The holder; absent if there is none.
