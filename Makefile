@@ -7,7 +7,7 @@ SHELL := /bin/sh
 unexport PYTHONDONTWRITEBYTECODE
 # How often `make faults` runs the fault suite, each time with another seed.
 RUNS ?= 1
-.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest test-hiredis faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures lint tools verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest test-hiredis faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -105,6 +105,10 @@ bench-page: $(VENV)/.all ## measure how soon a browser shows the page of koncli 
 
 pictures: $(VENV)/.all ## make the pictures of docs/ui.md from the running page
 	$(BIN)/python -m tools.pictures
+
+docs: $(VENV)/.all ## build the searchable site of the manual in build/site; a broken link fails it
+	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --config-file tools/site/mkdocs.yml
+	@echo 'To read it: $(BIN)/python -m http.server --bind 127.0.0.1 --directory build/site'
 
 lint: $(VENV)/.all ## ruff, mypy, import-linter, and luacheck where it is installed
 	$(BIN)/ruff check .

@@ -2,7 +2,7 @@
 -- completion. Each lease is: holder token permits since ttl pod uid node client hold members slots. The state is: done
 -- by result delay latest paused. No key and no slot is granted during `delay`.
 -- KEY: object
--- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict slots overrides within epoch created state leases*
+-- ARGV: the arguments of permit_define, then: within epoch created state leases*
 -- REPLY: code next_change_ms epoch owner restored
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
 

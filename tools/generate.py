@@ -2,6 +2,7 @@
 
     docs/cli.md    every command of koncli, its arguments and options
     docs/annotations.md    every annotation, from where it is declared
+    docs/reference/, deploy/schemas/    the Python API, resources, values and variables; see tools/reference/
     deploy/chart/files/functions.lua    the library of Redis Functions, for the chart, kustomize and the wheel
     konductor_core/storage/library.py    its name and operations
     …/_sync/       the drivers, the handles and the keeper's ledger for threads; see tools/unasync.py
@@ -23,6 +24,8 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 OWNED: Final = (
     "deploy/base",
     "deploy/crds",
+    "deploy/schemas/konductor.io",
+    "docs/reference",
     "deploy/chart/files/crds",
     "konductor_core/drivers/_sync",
     "konductor_core/handles/_sync",
@@ -44,6 +47,9 @@ def rendered() -> dict[str, str]:
     from tools.annotation_reference import annotation_reference
     from tools.cli_reference import reference
     from tools.deploy import manifests
+    from tools.reference.installation import values_page, variables_page
+    from tools.reference.library import library_page
+    from tools.reference.resources import json_schemas, resources_page
     from tools.stamps import stamped
     from tools.surface import cluster, entries, library, outputs, programs
 
@@ -53,6 +59,11 @@ def rendered() -> dict[str, str]:
         entries.FILE: entries.as_text(surface),
         "docs/cli.md": reference(root, "koncli"),
         "docs/annotations.md": annotation_reference(),
+        "docs/reference/chart-values.md": values_page(),
+        "docs/reference/python.md": library_page(),
+        "docs/reference/resources.md": resources_page(),
+        "docs/reference/variables.md": variables_page(),
+        **json_schemas(),
         **manifests(),
         **code(),
     }

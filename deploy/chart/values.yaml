@@ -42,7 +42,7 @@ controller:
   # isolated: each namespace has its own Redis user, confined to its keys. shared: all namespaces use the controller's
   # user, for a Redis that does not let it create users.
   tenancy: isolated
-  # Namespaces that may send Lua scripts, as koncli and the library of the first release do: keep, none, all, or a list of
+  # Namespaces that may send Lua scripts, as koncli and the library of 0.1.0, build 1 do: keep, none, all, or a list of
   # names. keep: those that may now, so none in a new installation. docs/security.md#scripts has the risk.
   scriptRights: keep
   # The most that one namespace may take. While Redis is nearly full, the controller disables the Redis user of a namespace

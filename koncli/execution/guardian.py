@@ -12,6 +12,7 @@ signal, the guardian has its own copy already if the command got one. Only other
 from __future__ import annotations
 
 import errno
+import fcntl
 import json
 import math
 import os
@@ -259,12 +260,12 @@ class Guardian:
 
 def become_guardian(channel: Channel, command: Program, blocked: Iterable[int]) -> NoReturn:
     """Continue a fork of koncli as the guardian, in a new interpreter: the fork would keep twice as much memory."""
-    settings = json.dumps([channel.fileno(), sorted(command.ignored), sorted(blocked)])
     isolation = ["-I"] if sys.flags.isolated else ["-P", *["-E"] * sys.flags.ignore_environment]
     python = [sys.executable, "-S", f"-Xutf8={sys.flags.utf8_mode}", *isolation, "-c", _MAIN]
     if sys.executable and not getattr(sys, "frozen", False):
-        with suppress(OSError):
-            os.set_inheritable(channel.fileno(), True)  # noqa: FBT003 - the standard library's
+        # If koncli was started without streams, the channel has the number of one, and Python would use it as such.
+        with suppress(OSError), socket.socket(fileno=fcntl.fcntl(channel.fileno(), fcntl.F_DUPFD, 3)) as inherited:
+            settings = json.dumps([inherited.fileno(), sorted(command.ignored), sorted(blocked)])
             os.execv(python[0], [*python, os.pathsep.join(sys.path), settings, command.path, *command.argv])  # noqa: S606 - Python
     guard(channel, command, blocked)
 

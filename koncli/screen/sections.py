@@ -130,7 +130,15 @@ def _holders(picture: Picture, now: float) -> Section:
                 ms = each.expires_ms - at_ms
                 left = Span(_round(ms) if ms > 0 else "due", "yellow" if ms < 10 * SECOND else "")
             held = Span(_round(at_ms - each.since_ms))
-            rows.append((Span(each.holder), Span(seen.status.ref.id), Span(each.mode or str(each.permits)), held, left))
+            rows.append(
+                (
+                    Span(each.holder),
+                    Span(seen.status.ref.id),
+                    Span(each.mode or ",".join(each.slots) or str(each.permits)),
+                    held,
+                    left,
+                )
+            )
     return Section(columns, rows, total)
 
 

@@ -96,7 +96,7 @@ LIBRARY_LEVELS: Final = {
     default="keep",
     envvar="KONDUCTOR_SCRIPT_RIGHTS",
     show_default=True,
-    help="Namespaces that may send Lua scripts, as the first release does: keep (those that may now), none, all, or "
+    help="Namespaces that may send Lua scripts, as 0.1.0, build 1 does: keep (those that may now), none, all, or "
     "names with commas. [KONDUCTOR_SCRIPT_RIGHTS]",
 )
 @click.option(

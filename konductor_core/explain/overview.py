@@ -140,7 +140,8 @@ def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
     many = f"{waiting} waiting{', longest' if waiting > 1 else ''} for {age}"
     reason = standing(graph, ref)
     if isinstance(status := graph.statuses.get(ref), PermitStatus) and status.holders_total:
-        reason += f"{'; held' if is_paused(status) else ','} by {named([each.holder for each in graph.held[ref]], status.holders_total)}"
+        holders = named([each.holder for each in graph.held[ref]], status.holders_total)
+        reason += f"; held by {holders}" if is_paused(status) else f", by {holders}"
     namespaces = status.namespaces if isinstance(status, PermitStatus) else ()
     if isinstance(status, PermitStatus) and namespaces:
         reason += f"; in use by namespace: {by_namespace(status)}"

@@ -77,7 +77,7 @@ def _fixed(request: AcquireRequest, name: str) -> Denied:
             hint="unlock it first, and check again afterwards: another holder may write in between",
         )
     if len(request.objects) == 1 and request.objects[0].kind is Kind.SEMAPHORE:
-        text = f"holder {request.holder} already holds another number of slots of {name}, and that cannot change"
+        text = f"holder {request.holder} already holds another number of permits of {name}, and that cannot change"
         return Denied(text, hint="release it first, or use another holder")
     return Denied(f"holder {request.holder} already holds {name} in another way", hint="release it first")
 

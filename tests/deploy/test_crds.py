@@ -53,7 +53,8 @@ def test_there_is_a_file_for_every_kind_that_exists_in_the_base_and_in_the_chart
     wanted = {f"{kind.plural}.yaml" for kind in schema.crds()}
     assert {path.name for path in FILES} == wanted
     for path in FILES:
-        assert path.samefile(CHART / "files/crds" / path.name)
+        assert not path.is_symlink()
+        assert path.read_bytes() == (CHART / "files/crds" / path.name).read_bytes()
 
 
 @pytest.mark.parametrize("version", ["1.30", "1.36"])

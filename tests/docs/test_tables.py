@@ -122,6 +122,8 @@ def _look(client: redis.Redis) -> set[str]:
             continue  # gone since
         assert row[1] == kind, key
         if kind == "hash" and (listed := words(row[2])):  # other hashes have holders as fields
+            if listed == ["permits"]:
+                listed = [words(fields)[0] for fields, *_ in rows(REDIS, "Fields of a semaphore or lock")]
             assert set(client.hkeys(key)) <= {*" ".join(listed).split(), *OF_KEYED}, key
     return found
 
@@ -200,7 +202,7 @@ def test_the_page_names_every_word_that_wakes_a_waiter() -> None:
 def test_the_page_names_every_kind_of_event_that_scripts_record() -> None:
     shown = {word for row in rows(REDIS, "History") for word in words(row[0])}
     literal = set(re.findall(r"record\(\w+, '([a-z-]+)'", LUA)) | set(re.findall(r"write\(.*, '([a-z]+)'\)", LUA))
-    by_argument = {"released", "force-released", "timeout", "cancelled", "closed", "waiting"}
+    by_argument = {"released", "force-released", "timeout", "cancelled", "closed", "waiting", "abandoned"}
     assert shown == literal | by_argument
 
 

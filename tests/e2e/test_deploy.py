@@ -1,5 +1,6 @@
 """`make deploy`, with a registry on loopback. The images are those that the test cluster was given."""
 
+import os
 import shutil
 import subprocess
 import urllib.request
@@ -9,6 +10,8 @@ import pytest
 import yaml
 
 from tests.deploy.rendering import BASE, ROOT
+from tests.docs.blocks import blocks
+from tests.docs.shell import Shell
 from tests.e2e.cluster import SYSTEM, VERSION, kubectl
 from tests.e2e.test_admission import annotated, ended
 from tests.e2e.test_kinds import konductor
@@ -46,7 +49,29 @@ def deploy(*variables):
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
-def test_it_names_the_context_pushes_installs_and_waits(registry, namespace):
+def check_as_the_manual_does(folder):
+    (block,) = (block for block in blocks("docs/install.md") if "both-here" in block.text)
+    with Shell(folder, os.environ, {}, patience=300) as shell:
+        for command in block.commands():
+            shell.check(command.text, command.expected, f"docs/install.md:{command.line}")
+
+
+def upgrade_as_the_manual_does(registry):
+    """Give the images other content, as a new clone would, and run the command of docs/upgrades.md."""
+    for image in (f"{registry}/{name}:{VERSION}" for name in IMAGES):
+        container = subprocess.check_output(["podman", "create", image], text=True).strip()
+        subprocess.run(["podman", "commit", "--change=LABEL=release=next", container, image], check=True)
+        subprocess.run(["podman", "rm", container], check=True)
+    (command,) = (block.text for block in blocks("docs/upgrades.md") if block.text.startswith("make deploy"))
+    return deploy(*command.replace("registry.example/konductor", registry).split()[2:])
+
+
+def running_images():
+    path = "jsonpath={.items[*].spec.template.spec.containers[*].image}"
+    return set(kubectl("-n", SYSTEM, "get", "deployments", "-o", path).split())
+
+
+def test_it_names_the_context_pushes_installs_waits_and_upgrades(registry, namespace, tmp_path):
     assert "make deploy IMAGES=registry.example/konductor" in deploy().stderr
     assert "is not the Helm release" in deploy(f"IMAGES={registry}").stderr
     for name in IMAGES:  # the node hides the machine's own images
@@ -57,13 +82,25 @@ def test_it_names_the_context_pushes_installs_and_waits(registry, namespace):
         subprocess.run(["podman", "tag", f"{REGISTRY}/{name}:{VERSION}", f"{registry}/{name}:{VERSION}"], check=True)
     try:
         kubectl("delete", "-k", str(BASE))
-        done = deploy(f"IMAGES={registry}")
+        done = deploy(f"IMAGES={registry}", "HELM_ARGS=--set controller.workers=3")
         assert done.returncode == 0, done.stderr
         assert f"goes to the context {kubectl('config', 'current-context').strip()}" in done.stderr
         assert "false" not in kubectl("-n", SYSTEM, "get", "pods", "-o", "jsonpath={..ready}")
         namespace.apply(konductor("Mutex", "m"), annotated("holds", "true", acquire_mutex="m"))
         ended(namespace, "holds")
         assert namespace.get("pod/holds")["spec"]["initContainers"][0]["image"].startswith(registry)
+        check_as_the_manual_does(tmp_path)
+
+        namespace.apply(annotated("stays", "sleep 3600", acquire_mutex="m"))
+        token, before = namespace.until_status("mutex/m", {"holder": "stays"})["status"]["token"], running_images()
+        done = upgrade_as_the_manual_does(registry)
+        assert done.returncode == 0, done.stderr
+        assert running_images().isdisjoint(before)
+        assert "KONDUCTOR_WORKERS=3" in kubectl("-n", SYSTEM, "set", "env", "deployment/konductor-controller", "--list")
+        namespace.apply(annotated("next", "true", acquire_mutex="m"))
+        assert namespace.until_status("mutex/m", {"waiting": 1})["status"]["token"] == token
+        namespace("delete", "pod/stays", "--grace-period=1")
+        ended(namespace, "next")
     finally:
         subprocess.run([needs.program("helm"), "uninstall", "konductor", "-n", SYSTEM], check=False)
         kubectl("delete", "-k", str(BASE), "--ignore-not-found")

@@ -32,10 +32,12 @@ def no_pod_terminates() -> bool:
 @pytest.fixture(autouse=True)
 def _no_leftovers() -> Iterator[None]:
     yield
-    kubectl("delete", "namespace", "konductor-try", "--ignore-not-found")
+    kubectl("delete", "namespace", "konductor-try", "tutorial", "--ignore-not-found")
 
 
-@pytest.mark.parametrize("page", SHOWN)
+@pytest.mark.parametrize(
+    "page", [pytest.param(page, marks=[pytest.mark.core] * ("tutorial" in page)) for page in SHOWN]
+)
 def test_what_a_page_shows_of_a_cluster_is_what_happens_there(page: str, tmp_path: Path) -> None:
     needs.program("helm")
     for name in ("deploy", "examples"):

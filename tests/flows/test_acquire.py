@@ -376,7 +376,7 @@ def test_a_closed_flow_ends_without_another_step() -> None:
         ("impossible", Impossible, "has 3 permits: 1 can never be granted"),
         ("refused", WouldBlock, "would block"),
         ("duplicate", AlreadyWaiting, "already waiting"),
-        ("fixed", Denied, "in another way"),
+        ("fixed", Denied, "holds another number of permits"),
         ("cancelled", Denied, "was cancelled"),
     ],
 )

@@ -50,7 +50,8 @@ def test_another_build_of_the_packages_is_the_same_and_has_no_stray_file(package
     tracked = subprocess.run(
         ["git", "ls-files", "koncli", "konductor_core"], cwd=ROOT, stdout=subprocess.PIPE, check=True
     )
-    assert set(others) == {name for name in tracked.stdout.decode().split() if not name.endswith(".py")}
+    data = {name for name in tracked.stdout.decode().split() if not name.endswith(".py")}
+    assert set(others) == {*data, "konductor_core/storage/functions.lua"}
     with tarfile.open(next(folder.glob("*.tar.gz"))) as source:
         assert not [name for name in source.getnames() if name.endswith((".env", ".png"))]
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import os
+import subprocess
+import sysconfig
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -19,7 +21,8 @@ from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import secret
-from tests.releases.conftest import FIRST
+from tests.docs.blocks import ROOT, blocks
+from tests.releases.conftest import FIRST, SECOND, THIRD
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -77,6 +80,17 @@ def test_an_old_client_excludes_and_is_excluded_at_a_mutex_with_on_conflict(past
             assert [lease.holder for lease in mutex.status().holders] == [name]
             assert holder.start("mutex", "unlock", "table", "--holder", name).end().code == 0
             assert waiting.end().code == 0
+
+
+def test_the_manual_tells_the_builds_apart_by_their_koncli_and_their_crd(release, past):
+    (block,) = (block for block in blocks("docs/upgrades.md") if "release()" in block.text)
+    questions = "release koncli semaphore create --help; release $CRD"
+    crd = f"git show {release}:deploy/{'crds' if release in {FIRST, SECOND} else 'chart/files/crds'}/semaphores.yaml"
+    path = os.pathsep.join([sysconfig.get_path("scripts"), os.environ["PATH"]])
+    script, env = f"{block.commands()[0].text}\n{questions}", {"PATH": path, "PYTHONPATH": past, "CRD": crd}
+    said = subprocess.check_output(["sh", "-c", script], cwd=ROOT, env=os.environ | env, text=True)
+    build = {FIRST: "0.1.0, build 1", SECOND: "0.1.0, build 2", THIRD: "0.1.0, build 3"}.get(release, "0.2.0 or later")
+    assert said.splitlines() == [build] * 2
 
 
 def test_an_old_client_gets_no_slot_and_its_wait_ends(past, server, tmp_path):

@@ -379,10 +379,10 @@ def test_a_snapshot_has_bounded_lists_and_unbounded_totals(bench: Bench) -> None
     reply = bench.fcall("permit_read", bench.keys().meta, 3, 2)
     code, _next, _now, in_use, holders_total, waiters_total, fields = reply[:7]
     assert (code, in_use, holders_total, waiters_total) == (Code.READ, 20, 20, 4)
-    rest = reply[7 + 2 * fields :]
-    assert rest[0] == 3
-    assert rest[1 + 3 * 13] == 2
-    assert len(rest) == 1 + 3 * 13 + 1 + 2 * 7 + 3
+    own_pause, parents_pause, *rest = reply[7 + 2 * fields :]
+    assert (own_pause, parents_pause, rest[0]) == ("", "", 3)
+    assert rest[1 + 3 * 14] == 2
+    assert len(rest) == 1 + 3 * 14 + 1 + 2 * 7 + 3
     assert bench.fcall("permit_read", bench.keys().meta, 0, 0)[-5:] == [0, 0, 0, 0, 0]
 
 

@@ -48,9 +48,11 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "permit_delete": ("r", "cli"),
     "permit_heartbeat": ("pod/a", "r"),
     "permit_import": (
-        *("cli", "{}", 1, 0, "Strict", 0, 0, 0, 0, "", "", 7, 7, 0, "", "", 0, ""),
-        *("a", 7, 1, 7, 9_000, "", "", "", "", 1, ""),
+        *("cli", "{}", 1, 0, "Strict", 0, 0, 0, 0, "", "", "", "", 7, 7, 0, "", "", 0, "", ""),
+        *("a", 7, 1, 7, 9_000, "", "", "", "", 1, "", ""),
     ),
+    "permit_pause": ("r", 9_000, "by a", "why"),
+    "permit_resume": ("r", "by a"),
     "permit_hold": ("a", "keep", 7),
     "permit_lost": ("r", "a", 7, "why"),
     "permit_read": (9, 9),

@@ -5,7 +5,8 @@ A parameter is `name`, `0:name` if it may be given by position, and ends with `!
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from functools import cache
+from typing import TYPE_CHECKING, Final, cast
 
 import griffe
 
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 
     from tools.surface.entries import Entry
 
-__all__ = ["entries"]
+__all__ = ["entries", "public_objects"]
 
 MODULES: Final = ("konductor_core", "konductor_core.models", "konductor_core.storage.acl")
 """Modules whose `__all__` is public."""
@@ -26,26 +27,38 @@ _PROTOCOLS: Final = {f"__{name}__" for name in ("aenter", "await", "call", "ente
 _BY_POSITION: Final = {griffe.ParameterKind.positional_only, griffe.ParameterKind.positional_or_keyword}
 
 
-def entries() -> Iterator[Entry]:
-    """Yield the entries, read from the source: it also shows attributes that `__init__` sets."""
+@cache
+def _package() -> griffe.Module:
     package = griffe.load("konductor_core", search_paths=[ROOT], resolve_aliases=True, resolve_external=False)
+    return cast("griffe.Module", package)
+
+
+def public_objects() -> Iterator[griffe.Object]:
+    """Yield what the public modules export, and the classes that their methods return, read from the source."""
+    package = _package()
     roots = [package["handles.async_lease.Acquiring"]]  # a decorator returns it
-    yield from (("python former modules", name) for name in MOVED)
     for module in (package.modules_collection[path] for path in MODULES):
-        yield from ((f"python {module.path}", str(name)) for name in module.exports)
         roots += [module[name] for name in module.exports]
     seen = set()
     while roots:
         found = roots.pop()
         found = found.final_target if found.is_alias else found
-        if found.path in seen:
-            continue
-        seen.add(found.path)
+        if found.path not in seen:
+            seen.add(found.path)
+            roots += [package.modules_collection[path] for path in _returned(found)] if found.is_class else []
+            yield found
+
+
+def entries() -> Iterator[Entry]:
+    """Yield the entries. The source also shows attributes that `__init__` sets."""
+    yield from (("python former modules", name) for name in MOVED)
+    for path in MODULES:
+        yield from ((f"python {path}", str(name)) for name in _package().modules_collection[path].exports)
+    for found in public_objects():
         if found.is_function:
             yield from _parameters(found.name, found)
-        elif found.is_class:
+        elif isinstance(found, griffe.Class):
             yield from _members(found)
-            roots += [package.modules_collection[path] for path in _returned(found)]
     for name in konductor_core.__all__:
         error = getattr(konductor_core, name)
         if isinstance(error, type) and issubclass(error, konductor_core.KonductorError):

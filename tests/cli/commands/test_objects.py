@@ -226,14 +226,13 @@ def test_a_line_break_in_a_reason_imitates_no_line(cli):
         assert "\n2026-01-01" not in cli.ok(*command).out
 
 
-def test_flags_refuse_a_slip_in_a_key_and_warn_of_a_doubtful_one(cli):
+def test_flags_warn_of_a_doubtful_key(cli):
     cli.ok("mutex", "create", "m", "--keyed")
     for command in (
         ("mutex", "lock", "m/x:10m"),
-        ("acquire", "mutex/m/x:10m"),
-        ("exec", "--mutex=m/x:10m", "--", "true"),
+        ("acquire", "mutex/m/y:10m"),
+        ("exec", "--mutex=m/z:10m", "--", "true"),
     ):
-        refused = cli(*command)
-        assert (refused.code, "m/x%3A10m" in refused.err) == (64, True)
+        assert "%3A10m" in cli.ok(*command).err
     assert "m/02%3A30" in cli.ok("mutex", "lock", "m/02:30", "--ttl", "1 day").err
     assert cli.ok("acquire", "mutex/m/dt=2026-12-24", "-o", "name").out == "mutex/m/dt%3D2026-12-24\n"

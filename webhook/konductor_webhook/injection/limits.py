@@ -17,7 +17,7 @@ from konductor_core.values.quantities import RESOURCE_NAMES, Amount, milli
 from konductor_core.values.shapes import items, mapping, named
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+    from collections.abc import Iterable, Iterator
 
     from konductor_core.values.shapes import Json
 

@@ -1,0 +1,49 @@
+"""The JSON schemas accept what a cluster does, and the references name every setting."""
+
+import json
+import re
+
+import pytest
+import yaml
+from jsonschema import Draft7Validator
+
+from tests.docs.blocks import PAGES, ROOT
+
+
+def errors(manifest):
+    schema = ROOT / f"deploy/schemas/konductor.io/{manifest['kind'].lower()}_v1.json"
+    return [error.message for error in Draft7Validator(json.loads(schema.read_text())).iter_errors(manifest)]
+
+
+def test_the_schemas_accept_the_objects_of_all_examples():
+    manifests = [
+        manifest for path in ROOT.glob("examples/**/*.yaml") for manifest in yaml.safe_load_all(path.read_text())
+    ]
+    objects = [manifest for manifest in manifests if manifest and manifest["apiVersion"] == "konductor.io/v1"]
+    assert len(objects) > 20
+    assert [error for manifest in objects for error in errors(manifest)] == []
+
+
+@pytest.mark.parametrize(
+    "kind,spec,error",
+    [
+        ("Barrier", {}, "'expected' is a required property"),
+        ("Barrier", {"expected": 2, "timout": "1h"}, "'timout' was unexpected"),
+        ("Mutex", {"ttl": "1 day"}, "does not match"),
+        ("Semaphore", {"slots": ["a", "a"]}, "non-unique"),
+        ("Semaphore", {"permits": 1, "overrides": [{"key": "a", "permit": 1}]}, "'permit' was unexpected"),
+    ],
+)
+def test_the_schemas_refuse_typos(kind, spec, error):
+    assert error in " ".join(errors({"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {}, "spec": spec}))
+
+
+@pytest.mark.parametrize("program", ["konductor_core/controller/main.py", "webhook/konductor_webhook/main.py"])
+def test_the_reference_names_every_variable_of_a_program(program):
+    page = (ROOT / "docs/reference/variables.md").read_text()
+    assert [name for name in re.findall(r"KONDUCTOR_[A-Z_]+", (ROOT / program).read_text()) if name not in page] == []
+
+
+def test_the_manual_has_less_than_45000_words():
+    texts = [(ROOT / page).read_text() for page in PAGES]
+    assert sum(len(text.split()) for text in texts if not text.startswith("<!-- Made by")) < 45_000

@@ -1,0 +1,103 @@
+"""The Python API: the signatures and docstrings of all public names."""
+
+from __future__ import annotations
+
+import re
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+
+import griffe
+
+from konductor_core.models.base import Model, fields_of, shape_of
+from tools.reference.markdown import code, page, table
+from tools.surface.library import public_objects
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+__all__ = ["library_page"]
+
+_HEAD: Final = """\
+[The library](../library.md) explains how to use these. Import clients and errors from `konductor_core`,
+and specs and statuses from `konductor_core.models`. Clients return the other objects.
+
+Each class with I/O has a twin for asyncio, such as `AsyncKonductor` and `AsyncSemaphore`, with the
+same arguments. Its methods are awaited, and its blocks are `async with`."""
+_WIDTH: Final = 100
+
+
+def library_page() -> str:
+    """Return the page."""
+    shown: dict[str, griffe.Object] = {}
+    for public in public_objects():
+        bases = public.mro() if isinstance(public, griffe.Class) else []
+        for item in (public, *(base for base in bases if base.name != public.name)):
+            if (item.is_class or item.is_function) and not item.name.startswith(("Async", "_")):
+                shown.setdefault(item.path, item)
+    blocks = [_HEAD]
+    for title, module in (
+        ("Clients", ".client"),
+        ("Handles", ".handles"),
+        ("Models", ".models"),
+        ("Errors", ".errors"),
+    ):
+        blocks.append(f"## {title}")
+        for path in sorted((path for path in shown if module in path), key=lambda path: shown[path].name):
+            blocks += _section(shown.pop(path))
+    blocks.append("## Results, settings and rights")
+    blocks += (block for item in sorted(shown.values(), key=lambda item: item.name) for block in _section(item))
+    return page("Python API", "the docstrings in konductor_core", blocks)
+
+
+def _section(item: griffe.Object) -> Iterator[str]:
+    yield f"### {item.name}"
+    if isinstance(item, griffe.Function):
+        yield from (_signature(item.name, item), _docstring(item))
+    if not isinstance(item, griffe.Class):
+        return
+    yield _docstring(item)
+    own = dict(item.members)
+    for namesake in (base for base in item.mro() if base.name == item.name):
+        own = {**namesake.members, **own}
+    if bases := [base.name for base in item.mro() if base.name != item.name and not base.name.startswith("_")]:
+        yield f"It also has the members of {', '.join(f'[{name}](#{name.lower()})' for name in bases)}."
+    if item.name.endswith(("Konductor", "Spec")) and isinstance(init := own.get("__init__"), griffe.Function):
+        yield _signature(item.name, init)
+    members = [member for name, member in own.items() if name[0] != "_" and isinstance(member, griffe.Object)]
+    fields = _field_descriptions(item)
+    rows = [
+        (code(member.name), code(member.annotation or ""), _docstring(member) or fields.get(member.name, ""))
+        for member in members
+        if isinstance(member, griffe.Attribute)
+    ]
+    yield table(("Attribute", "Type", "Description"), rows)
+    for method in (member for member in members if isinstance(member, griffe.Function)):
+        yield from (_signature(f"{item.name}.{method.name}", method), _docstring(method))
+
+
+def _field_descriptions(item: griffe.Class) -> dict[str, str]:
+    """Return what the fields of a model say of themselves."""
+    model = getattr(import_module(item.module.path), item.name, None)
+    is_model = isinstance(model, type) and issubclass(model, Model) and hasattr(model, "__dataclass_fields__")
+    return {field.name: shape_of(field).description for field in fields_of(model)} if is_model and model else {}
+
+
+def _docstring(item: griffe.Object) -> str:
+    return item.docstring.value if item.docstring else ""
+
+
+def _signature(name: str, function: griffe.Function) -> str:
+    words: list[str] = []
+    for parameter in function.parameters:
+        stars = {griffe.ParameterKind.var_positional: "*", griffe.ParameterKind.var_keyword: "**"}
+        if parameter.kind is griffe.ParameterKind.keyword_only and not any(word[0] == "*" for word in words):
+            words.append("*")
+        if parameter.name not in {"self", "cls"}:
+            star = stars.get(parameter.kind or griffe.ParameterKind.keyword_only, "")
+            default = "" if star or parameter.default is None else f" = {parameter.default}"
+            words.append(f"{star}{parameter.name}: {parameter.annotation}{default}")
+    result = "" if function.name == "__init__" else f" -> {function.returns}"
+    line = f"{name}({', '.join(words)}){result}"
+    if len(line) > _WIDTH:
+        line = f"{name}(\n" + "".join(f"    {word},\n" for word in words) + f"){result}"
+    return "```python\n" + re.sub(r"cast\('\w+', None\)", "None", line) + "\n```"

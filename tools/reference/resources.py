@@ -1,0 +1,113 @@
+"""The fields of the custom resources: as a page, and as JSON schemas for editors and kubeconform."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any, Final
+
+from konductor_core.models.crd_schema import crds
+from konductor_core.values.identity import API_VERSION, GROUP, VERSION
+from tools.reference.markdown import code, page, table
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from konductor_core.values.identity import Kind
+
+__all__ = ["SCHEMAS", "json_schemas", "resources_page"]
+
+SCHEMAS: Final = f"deploy/schemas/{GROUP}"
+_HEAD: Final = f"""All kinds have `apiVersion: {API_VERSION}`. `kubectl explain semaphore.spec` shows the same texts.
+
+`deploy/schemas` has a JSON schema of each kind. Editors with the YAML language server take it from
+a first line in the manifest, and kubeconform from an option:
+
+```
+# yaml-language-server: $schema={SCHEMAS}/semaphore_{VERSION}.json
+```
+
+```sh
+kubeconform -schema-location default \\
+  -schema-location 'deploy/schemas/{{{{.Group}}}}/{{{{.ResourceKind}}}}_{{{{.ResourceAPIVersion}}}}.json' manifests/
+```
+
+The schemas check each field by itself. [`koncli check`](../check.md) also checks their combinations."""
+_DESCRIBED_ELSEWHERE: Final = ("conditions", "keys")
+"""Lists of a status whose items have the fields of Kubernetes' conditions, or of the status itself."""
+
+Schema = dict[str, Any]
+
+
+def _schemas() -> dict[Kind, Schema]:
+    return {kind: crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"] for kind, crd in crds().items()}
+
+
+def resources_page() -> str:
+    """Return the page."""
+    blocks = [_HEAD]
+    for kind, schema in _schemas().items():
+        spec, status = schema["properties"]["spec"], schema["properties"]["status"]
+        own = {name: field for name, field in status["properties"].items() if name not in spec["properties"]}
+        blocks += [
+            f"## {kind}",
+            f"{schema['description']} See [{kind}](../{kind.key}.md).",
+            table(("Field", "Type", "Default", "Description"), _fields(spec, "spec")),
+            "The status repeats the spec that is in force, and adds:",
+            table(
+                ("Field", "Type", "Description"), (row[:2] + row[3:] for row in _fields({"properties": own}, "status"))
+            ),
+        ]
+    return page("Custom resources", "the models in konductor_core/models", blocks)
+
+
+def _fields(schema: Schema, path: str) -> Iterator[tuple[str, str, str, str]]:
+    for name, field in schema.get("properties", {}).items():
+        default = code(json.dumps(field["default"]).strip('"')) if "default" in field else ""
+        default = "required" if name in schema.get("required", ()) else default
+        yield code(f"{path}.{name}"), _type(field), default, field["description"]
+        if not (path == "status" and name in _DESCRIBED_ELSEWHERE):
+            yield from _fields(field.get("items", {}), f"{path}.{name}[]")
+
+
+def _type(field: Schema) -> str:
+    if "enum" in field:
+        return ", ".join(map(code, field["enum"]))
+    if "maximum" in field:
+        return f"{field['minimum']} to {field['maximum']}"
+    if "maxItems" in field:
+        return f"list of up to {field['maxItems']}"
+    return {"array": "list", "date-time": "time"}.get(str(field.get("format", field["type"])), str(field["type"]))
+
+
+def json_schemas() -> dict[str, str]:
+    """Return path in the repository -> text of the schema of each kind, named as kubeconform looks for it."""
+    files = {}
+    for kind, schema in _schemas().items():
+        properties = {
+            "apiVersion": {"enum": [API_VERSION]},
+            "kind": {"enum": [str(kind)]},
+            "metadata": {"type": "object"},
+            "spec": _strict(schema["properties"]["spec"]),
+            "status": {"type": "object"},
+        }
+        document = {
+            "$schema": "http://json-schema.org/draft-07/schema#",
+            "description": schema["description"],
+            "type": "object",
+            "required": ["apiVersion", "kind", "metadata", *schema.get("required", ())],
+            "properties": properties,
+            "additionalProperties": False,
+        }
+        files[f"{SCHEMAS}/{kind.key}_{VERSION}.json"] = json.dumps(document, indent=2) + "\n"
+    return files
+
+
+def _strict(schema: Schema) -> Schema:
+    """Return a part of a CRD without Kubernetes' extensions. It refuses unknown fields, as kubectl does."""
+    plain = {name: value for name, value in schema.items() if not name.startswith("x-") and name != "format"}
+    if "properties" in plain:
+        fields = {name: _strict(field) for name, field in plain["properties"].items()}
+        plain |= {"properties": fields, "additionalProperties": False}
+    if "items" in plain:
+        plain["items"] = _strict(plain["items"])
+    return plain | ({"uniqueItems": True} if schema.get("x-kubernetes-list-type") == "set" else {})

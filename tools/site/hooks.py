@@ -1,0 +1,35 @@
+"""MkDocs hooks that build the site from the pages as they are in the repository, with its layout and links."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from mkdocs.structure.files import File, Files
+
+if TYPE_CHECKING:
+    from mkdocs.config.defaults import MkDocsConfig
+    from mkdocs.structure.pages import Page
+
+ROOT: Final = Path(__file__).resolve().parents[2]
+SOURCES: Final = ("*.md", "LICENSE", "docs/**/*.*", "examples/**/*.*", "deploy/schemas/*/*.json")
+_LINK: Final = re.compile(r"\]\((?!\w+://|#)([^)#\s]+)")
+
+
+def on_files(files: Files, config: MkDocsConfig) -> Files:
+    """Replace the files of `docs_dir` by the pages of the whole repository, and the files that they link to."""
+    paths = {path for pattern in SOURCES for path in ROOT.glob(pattern) if path.is_file()}
+    for page in [path for path in paths if path.suffix == ".md"]:
+        paths |= {(page.parent / link).resolve() for link in _LINK.findall(page.read_text(encoding="utf-8"))}
+    site, urls = config.site_dir, config.use_directory_urls
+    own = [File(path.relative_to(ROOT).as_posix(), str(ROOT), site, urls) for path in sorted(paths) if path.is_file()]
+    return Files([*own, *(file for file in files if file.src_dir != config.docs_dir)])
+
+
+def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
+    """Let a link to a folder lead to its README, and drop the word that marks a block for the cluster tests."""
+    folder = ROOT / posixpath.dirname(page.file.src_uri)
+    markdown = _LINK.sub(lambda link: link[0].rstrip("/") + "/README.md" * (folder / link[1]).is_dir(), markdown)
+    return markdown.replace("```console cluster\n", "```console\n")
