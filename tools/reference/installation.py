@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import yaml
 
+from konductor_core import __version__
 from konductor_core.controller.main import command as controller
 from konductor_webhook.main import command as webhook
 from tools.deploy import CHART
@@ -66,5 +67,5 @@ def _variable(option: click.Option) -> tuple[str, str, str, str]:
     text = _VARIABLE.sub("", option.help or "")
     if isinstance(option.type, click.Choice):
         text += f" One of {', '.join(map(code, option.type.choices))}."
-    default = option.default if isinstance(option.default, str | int) else ""
+    default = str(option.default).replace(__version__, "VERSION") if isinstance(option.default, str | int) else ""
     return code(named[1] if named else ""), code(option.opts[-1]), code(default), text
