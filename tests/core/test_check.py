@@ -411,6 +411,19 @@ def test_the_answer_is_never_fine_or_unknown(documents: list[str], answer: str, 
     assert any(text in str(each) for each in report.findings) if text else not report.findings, report
 
 
+@pytest.mark.parametrize(
+    "script,found",
+    [
+        ("koncli mutex pause db", True),
+        ("koncli mutex pause db --for 5m", False),
+        ("koncli mutex pause db; sleep 9; koncli mutex resume db", False),
+    ],
+)
+def test_a_pause_is_found_if_nothing_ends_it(script, found):
+    report = checked(DB, job("upgrade", command=f"[sh, -c, '{script}']"), job("use", LOCKED))
+    assert ["no pod resumes it" in str(each) for each in report.findings] == [True] * found
+
+
 def test_the_place_is_the_line_of_the_mistake_in_a_file_of_several_documents() -> None:
     text = f"{DB}\n---\n# a job\n{job('dump')}\n---\n{job('use', 'konductor.io/acquire-mutex: bd')}\n"
     assert [(each.source, each.line) for each in examine(read_parts(text, "all.yaml")).findings] == [("all.yaml", 6)]

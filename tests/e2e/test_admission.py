@@ -61,7 +61,8 @@ def test_input_as_people_write_it_is_taken_or_answered_with_what_to_write(namesp
     def resource(kind, **spec):
         return {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": "a"}, "spec": spec}
 
-    assert "table/orders%3A10m" in namespace.refused(annotated("slip", "true", acquire_mutex="table/orders:10m"))
+    assert "write" in namespace.refused(annotated("slip", "true", acquire_rwmutex="table/orders=ro"))
+    assert "table/orders%3A10m" in namespace.apply(annotated("doubt", "true", acquire_mutex="table/orders:10m"))
     assert "24h" in namespace.refused(resource("Mutex", ttl="1d"))
     assert "has no effect" in namespace.apply(resource("Lease", priority=3))
     assert "has no effect" in namespace.apply(resource("WaitGroup", ttl="1h"))

@@ -65,6 +65,21 @@ def test_the_second_pod_starts_when_the_first_has_ended(
     eventually("nobody holds", lambda: status(namespace, f"{plural}/m")["phase"] in {"Unlocked", "Available"})
 
 
+def test_a_pause_outlasts_an_apply_and_the_waiter_then_gets_its_slot(namespace):
+    assert "exceeds the number of slots" in namespace.refused(konductor("Semaphore", "dbs", slots=["a"], permits=2))
+    unkeyed = konductor("Semaphore", "dbs", permits=1, overrides=[{"key": "a", "permits": 2}])
+    assert "for keyed" in namespace.refused(unkeyed)
+    namespace.apply(konductor("Semaphore", "dbs", slots=["db-1"]))
+    namespace.run("pauses", "koncli semaphore pause dbs --reason upgrade")
+    read = "cat /var/run/konductor/grants/semaphore-dbs/slot"
+    namespace.apply(annotated("waits", read, acquire_semaphore="dbs"), konductor("Semaphore", "dbs", slots=["db-2"]))
+    namespace.until_status("semaphore/dbs", {"phase": "Paused", "waiting": 1, "observedGeneration": 2})
+    assert not running(namespace, "waits")
+    namespace.run("resumes", "koncli semaphore resume dbs")
+    ended(namespace, "waits")
+    assert namespace("logs", "waits", "-c", "main").split() == ["db-2"]
+
+
 def test_readers_share_and_a_writer_waits_for_all_of_them(namespace: Namespace) -> None:
     namespace.apply(konductor("RWMutex", "warehouse"))
     namespace.apply(*(annotated(name, STAY, acquire_rwmutex="warehouse=read") for name in ("r1", "r2")))

@@ -224,6 +224,16 @@ def test_permits_are_acquired_renewed_and_released(pod: Pod, api: Api) -> None:
     assert api.post("/v1/semaphores/gpu/release").code == "not-holder"
 
 
+def test_a_pause_refuses_with_the_time_left_and_a_lease_names_its_slots(pod, api):
+    pod.k.semaphore("dbs").define(slots=["db-1", "db-2"])
+    assert api.post("/v1/semaphores/dbs/pause", **{"for": "1h", "reason": "upgrade"}).status == 200
+    refused = api.post("/v1/semaphores/dbs/acquire")
+    assert refused.code == "would-block"
+    assert 3500 < float(refused.document["retryAfter"].removesuffix("s")) <= 3600
+    assert api.post("/v1/semaphores/dbs/resume").status == 200
+    assert api.post("/v1/semaphores/dbs/acquire", permits=2).document["slots"] == ["db-1", "db-2"]
+
+
 def test_leases_and_locks_are_held_in_the_same_way(pod: Pod, api: Api) -> None:
     for kind in ("lease", "mutex", "rwmutex"):
         getattr(pod.k, kind)("x").define(ttl="30s")
