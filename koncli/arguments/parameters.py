@@ -114,7 +114,7 @@ class ObjectName(Checked):
         self._new = new
 
     def _parse(self, value: str, what: str) -> str:
-        name, key = read_target(value, what)
+        name, key = read_target(self._kind, value, what)
         if key and self._new:
             raise InvalidInput(
                 f"{what} {quoted(value)} has a key: create {name} with --keyed, and name keys when you use it"

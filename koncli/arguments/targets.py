@@ -13,7 +13,7 @@ from konductor_core.errors import InvalidInput, instead, quoted
 from konductor_core.values.amounts import parse_amount
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import split_key
-from konductor_core.values.references import amount_doubt, key_doubt
+from konductor_core.values.references import amount_doubt, target_doubt
 
 Labels = Mapping[str, str]
 Matcher = Callable[[Labels], bool]
@@ -32,13 +32,13 @@ def parse_targets(words: Sequence[str], namespace: str) -> list[ObjectRef]:
 
 def targets_of(kind: Kind, names: Sequence[str], namespace: str) -> list[ObjectRef]:
     """Return the named objects of a kind, or without names the target for all of them. Raises `InvalidInput`."""
-    return [ObjectRef(kind, namespace, *read_target(name)) for name in names] or [ObjectRef(kind, namespace, "")]
+    return [ObjectRef(kind, namespace, *read_target(kind, name)) for name in names] or [ObjectRef(kind, namespace, "")]
 
 
-def read_target(text: str, what: str = "name") -> tuple[str, str]:
+def read_target(kind: Kind, text: str, what: str = "name") -> tuple[str, str]:
     """Return name and key of `x/key`, and warn of a key that may be a slip. Raises `InvalidInput`."""
     found = split_key(text, what)
-    _warn(key_doubt(text))
+    _warn(target_doubt(kind, text))
     return found
 
 
@@ -77,7 +77,7 @@ def _slashed(word: str, namespace: str) -> ObjectRef:
     kind, slash, name = word.partition("/")
     if not slash:
         raise InvalidInput(f"{quoted(word)} has no kind", hint="write every object like barrier/extract-complete")
-    return ObjectRef(_kind(kind), namespace, *read_target(name))
+    return ObjectRef(_kind(kind), namespace, *read_target(_kind(kind), name))
 
 
 _TERM = re.compile(

@@ -38,7 +38,7 @@ def _held_option(kind: Kind, metavar: str, text: str) -> Callable[[F], F]:
     def parse(value: str, what: str) -> tuple[str, int]:
         name, amount = split_amount(kind, value)
         split_key(name, what)  # so that errors name the option
-        if amount is not None:
+        if amount is not None and "/" not in name:
             amount_of(kind, amount, what)
         return read_amount(f"{kind.key}/{value}")
 
@@ -105,7 +105,8 @@ def exec_(app: App, /, **options: Any) -> None:  # noqa: ANN401 - the arguments 
 
     Several objects are acquired all or nothing, so that two requests cannot deadlock. Leases are renewed while the
     command runs, and released when it ends. The exit code is the command's own, 128 + n if signal n ended it, 127 if
-    it does not exist, 126 if it cannot be run. Signals are passed on.
+    it does not exist, 126 if it cannot be run. TERM, INT, HUP, QUIT, USR1, USR2 and the signals of a terminal
+    are passed on.
 
     If a lease is lost, or cannot be renewed in time, the command and all processes it started get SIGTERM. They get
     SIGKILL before the first lease ends. The exit code is 6 then. This also holds if koncli itself is killed or stopped.

@@ -16,7 +16,7 @@ from konductor_core.values.durations import to_ms
 from konductor_core.values.guests import ONE_NAMESPACE
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import split_key
-from konductor_core.values.references import amount_doubt, key_doubt
+from konductor_core.values.references import amount_doubt, target_doubt
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -164,7 +164,7 @@ def _slips(first: str, rest: Sequence[str], words: _Words, *, sure: bool) -> Ite
         named = [*rest] if first == "acquire" else [f"{first}/{each}" for each in rest[1:2]]
     for kind, _, entry in (each.partition("/") for each in named if "$" not in each):
         try:
-            warning = amount_doubt(Kind.parse(kind), entry) if first in {"exec", "acquire"} else key_doubt(entry)
+            warning = (amount_doubt if first in {"exec", "acquire"} else target_doubt)(Kind.parse(kind), entry)
         except InvalidInput:
             continue
         else:

@@ -25,6 +25,7 @@ __all__ = [
     "spelled",
     "split_amount",
     "split_timeout",
+    "target_doubt",
 ]
 
 _LONGEST: Final = 4 * NAME_MAX
@@ -36,6 +37,7 @@ _VARIABLE: Final = re.compile(r"\$[{(]|\$[A-Z_]{2}|\{\{")
 _SECOND_OBJECT: Final = re.compile(r"[ ;]+(?=[a-z0-9][-a-z0-9.]*/)")
 _NUMBER: Final = re.compile(r"[-+]?[0-9]*(\.[0-9]+)?")
 _MODES: Final = ("read", "write")
+_WITH_AMOUNTS: Final = (Kind.SEMAPHORE, Kind.RWMUTEX)
 _OTHER_MODES: Final = re.compile(
     r"[rw]|r[odw]|w[or]|r/w|read[-_ ]?(only|write)|write[-_ ]?only|(read|write?)(er|ing|[-_]?lock)?|[rw]lock|shared?"
     r"|excl(usive)?",
@@ -108,7 +110,7 @@ def key_doubt(target: str) -> str:
     if _VARIABLE.search(key):
         problem, remedy = "has a variable that nothing has replaced", f"in an annotation, write {name}/$(label:NAME)"
     elif _SECOND_OBJECT.search(key):
-        problem, remedy = "names several objects", f"write {quoted(_SECOND_OBJECT.sub(', ', target))} in a list"
+        problem, remedy = "looks like several objects", f"write {quoted(_SECOND_OBJECT.sub(', ', target))} in a list"
     elif colon and is_duration(after) and after != "0" and not ends_with_time(key):
         problem, remedy = "ends with a timeout, which has no place here", f"write {before} and set the timeout apart"
     elif colon:
@@ -118,7 +120,8 @@ def key_doubt(target: str) -> str:
         return f"{quoted(target)} is one object; write {spelled(target)} for that, or else {several}"
     else:
         return ""
-    return Typo(f"{quoted(target)} {problem}: {remedy}; if all of it is the key, write {spelled(target)}")
+    escaped = f"if all of it is the key, write {spelled(target)}"
+    return Typo(f"{quoted(target)} is taken as one key, but {problem}: {remedy}; {escaped}")
 
 
 def log_typo(target: str) -> None:
@@ -138,12 +141,24 @@ def amount_doubt(kind: Kind, entry: str) -> str:
     """Return the same for `name/key=amount`, also if an `=` may be meant otherwise than it is read."""
     target, amount = split_amount(kind, entry)
     before, equals, after = entry.rpartition("=")
+    if kind in _WITH_AMOUNTS:
+        return key_doubt(target) if amount is not None else target_doubt(kind, entry)
     if (warning := key_doubt(target)) or not equals or "/" not in entry.partition("=")[0]:
         return warning
-    if kind not in {Kind.SEMAPHORE, Kind.RWMUTEX}:
-        is_doubtful = after.isdecimal() and "=" not in before
-    else:  # in `year=2026/month=12`, the number is no amount
-        is_doubtful = amount is None and ("=" not in before or (not after.isdecimal() and _is_amount(kind, after)))
-    meaning = "does not include" if amount else "includes"
-    text = f"the key of {quoted(entry)} {meaning} ={after}; write {spelled(entry)} with it, or {before} without"
-    return text if is_doubtful else ""
+    is_doubtful = after.isdecimal() and "=" not in before
+    return _equals_doubt(entry, "does not include" if amount else "includes") if is_doubtful else ""
+
+
+def target_doubt(kind: Kind, target: str) -> str:
+    """Return the same for `name/key` of a kind, also if the key ends as if with an amount."""
+    before, equals, after = target.rpartition("=")
+    if (warning := key_doubt(target)) or kind not in _WITH_AMOUNTS or not equals or "/" not in target.partition("=")[0]:
+        return warning
+    # In `year=2026/month=12`, the number is no amount.
+    is_doubtful = "=" not in before or (not after.isdecimal() and _is_amount(kind, after))
+    return _equals_doubt(target, "includes") if is_doubtful else ""
+
+
+def _equals_doubt(entry: str, meaning: str) -> str:
+    before, _, after = entry.rpartition("=")
+    return f"the key of {quoted(entry)} {meaning} ={after}; write {spelled(entry)} with it, or {before} without"

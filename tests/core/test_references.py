@@ -65,7 +65,7 @@ def test_a_key_ends_only_where_a_timeout_or_an_amount_follows(annotation, value,
         ("wait-barrier", "part/a;part/b:1h", "part/a, part/b", "part/a%3Bpart/b"),
         ("acquire-mutex", "part/${CUSTOMER}", "part/$(label:NAME)", "part/%24%7BCUSTOMER%7D"),
         ("acquire-mutex", "part/{{ .id }}", "part/$(label:NAME)", "part/%7B%7B%20.id%20%7D%7D"),
-        ("acquire-mutex", "file/Sales 2026/q1.csv", "names several objects", "file/Sales%202026/q1.csv"),
+        ("acquire-mutex", "file/Sales 2026/q1.csv", "looks like several objects", "file/Sales%202026/q1.csv"),
         ("acquire-mutex", "file/SYS$USERS", "has a variable", "file/SYS%24USERS"),
     ],
 )

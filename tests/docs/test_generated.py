@@ -38,6 +38,11 @@ def test_the_schemas_refuse_typos(kind, spec, error):
     assert error in " ".join(errors({"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {}, "spec": spec}))
 
 
+@pytest.mark.parametrize("spec", [None, {"ttl": None, "onConflict": None}])
+def test_the_schemas_accept_empty_fields_as_the_api_server_does(spec):
+    assert errors({"apiVersion": "konductor.io/v1", "kind": "Mutex", "metadata": {}, "spec": spec}) == []
+
+
 @pytest.mark.parametrize("program", ["konductor_core/controller/main.py", "webhook/konductor_webhook/main.py"])
 def test_the_reference_names_every_variable_of_a_program(program):
     page = (ROOT / "docs/reference/variables.md").read_text()

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 import griffe
 
 from konductor_core.models.base import Model, fields_of, shape_of
+from konductor_core.values.durations import EXIST_TIMEOUT
 from tools.reference.markdown import code, page, table
 from tools.surface.library import public_objects
 
@@ -19,20 +20,29 @@ __all__ = ["library_page"]
 
 _HEAD: Final = """\
 [The library](../library.md) explains how to use these. Import clients and errors from `konductor_core`,
-and specs and statuses from `konductor_core.models`. Clients return the other objects.
+specs and statuses from `konductor_core.models`, and functions from `konductor_core.storage.acl`.
+Clients return the other objects.
+
+A `Duration` is text such as `"1h30m"`, a number of seconds or a `timedelta`. `Notify` is a function
+that takes a [Progress](#progress). `patience` is the deprecated name of `exist_timeout`.
 
 Each class with I/O has a twin for asyncio, such as `AsyncKonductor` and `AsyncSemaphore`, with the
 same arguments. Its methods are awaited, and its blocks are `async with`."""
 _WIDTH: Final = 100
+_OF_SCHEMAS: Final = ("Column", "Rule", "Shape")
+"""Classes with which models describe their CRDs."""
+_DEFAULTS: Final = {"EXIST_TIMEOUT / 1000": str(EXIST_TIMEOUT // 1000)}
 
 
 def library_page() -> str:
     """Return the page."""
     shown: dict[str, griffe.Object] = {}
-    for public in public_objects():
+    publics = list(public_objects())
+    options = publics[0].modules_collection["konductor_core.handles._sync.permits.GuardOptions"]
+    for public in (*publics, options):
         bases = public.mro() if isinstance(public, griffe.Class) else []
         for item in (public, *(base for base in bases if base.name != public.name)):
-            if (item.is_class or item.is_function) and not item.name.startswith(("Async", "_")):
+            if (item.is_class or item.is_function) and not item.name.startswith(("Async", "_", *_OF_SCHEMAS)):
                 shown.setdefault(item.path, item)
     blocks = [_HEAD]
     for title, module in (
@@ -66,13 +76,19 @@ def _section(item: griffe.Object) -> Iterator[str]:
     members = [member for name, member in own.items() if name[0] != "_" and isinstance(member, griffe.Object)]
     fields = _field_descriptions(item)
     rows = [
-        (code(member.name), code(member.annotation or ""), _docstring(member) or fields.get(member.name, ""))
+        (code(member.name), code(_type(member)), _docstring(member) or fields.get(member.name, ""))
         for member in members
-        if isinstance(member, griffe.Attribute)
+        if isinstance(member, griffe.Attribute) and (_type(member) or member.docstring)
     ]
     yield table(("Attribute", "Type", "Description"), rows)
     for method in (member for member in members if isinstance(member, griffe.Function)):
         yield from (_signature(f"{item.name}.{method.name}", method), _docstring(method))
+
+
+def _type(attribute: griffe.Attribute) -> str:
+    """Return the annotation, or the value of a class's constant such as an error's `exit_code`."""
+    is_constant = "class-attribute" in attribute.labels and isinstance(attribute.value, str)
+    return str(attribute.annotation or (f"= {attribute.value}" if is_constant else ""))
 
 
 def _field_descriptions(item: griffe.Class) -> dict[str, str]:
@@ -94,7 +110,11 @@ def _signature(name: str, function: griffe.Function) -> str:
             words.append("*")
         if parameter.name not in {"self", "cls"}:
             star = stars.get(parameter.kind or griffe.ParameterKind.keyword_only, "")
-            default = "" if star or parameter.default is None else f" = {parameter.default}"
+            default = (
+                ""
+                if star or parameter.default is None
+                else f" = {_DEFAULTS.get(str(parameter.default), parameter.default)}"
+            )
             words.append(f"{star}{parameter.name}: {parameter.annotation}{default}")
     result = "" if function.name == "__init__" else f" -> {function.returns}"
     line = f"{name}({', '.join(words)}){result}"

@@ -31,7 +31,10 @@ kubeconform -schema-location default \\
   -schema-location 'deploy/schemas/{{{{.Group}}}}/{{{{.ResourceKind}}}}_{{{{.ResourceAPIVersion}}}}.json' manifests/
 ```
 
-The schemas check each field by itself. [`koncli check`](../check.md) also checks their combinations."""
+The schemas check names, types and syntax. The cluster and [`koncli check`](../check.md) also check
+the ranges of durations, and combinations of fields.
+
+A duration is a string such as `30s`, `1h30m` or `"0"`. Its largest unit is `h`."""
 _DESCRIBED_ELSEWHERE: Final = ("conditions", "keys")
 """Lists of a status whose items have the fields of Kubernetes' conditions, or of the status itself."""
 
@@ -72,6 +75,8 @@ def _fields(schema: Schema, path: str) -> Iterator[tuple[str, str, str, str]]:
 def _type(field: Schema) -> str:
     if "enum" in field:
         return ", ".join(map(code, field["enum"]))
+    if "|ms|" in field.get("pattern", ""):
+        return "duration"
     if "maximum" in field:
         return f"{field['minimum']} to {field['maximum']}"
     if "maxItems" in field:
@@ -87,7 +92,7 @@ def json_schemas() -> dict[str, str]:
             "apiVersion": {"enum": [API_VERSION]},
             "kind": {"enum": [str(kind)]},
             "metadata": {"type": "object"},
-            "spec": _strict(schema["properties"]["spec"]),
+            "spec": _field(schema, "spec"),
             "status": {"type": "object"},
         }
         document = {
@@ -102,11 +107,19 @@ def json_schemas() -> dict[str, str]:
     return files
 
 
+def _field(parent: Schema, name: str) -> Schema:
+    """Return the schema of a field. An optional one may be null, which the API server drops."""
+    field = _strict(parent["properties"][name])
+    if name not in parent.get("required", ()):
+        field |= {"type": [field["type"], "null"]} | ({"enum": [*field["enum"], None]} if "enum" in field else {})
+    return field
+
+
 def _strict(schema: Schema) -> Schema:
     """Return a part of a CRD without Kubernetes' extensions. It refuses unknown fields, as kubectl does."""
     plain = {name: value for name, value in schema.items() if not name.startswith("x-") and name != "format"}
     if "properties" in plain:
-        fields = {name: _strict(field) for name, field in plain["properties"].items()}
+        fields = {name: _field(schema, name) for name in plain["properties"]}
         plain |= {"properties": fields, "additionalProperties": False}
     if "items" in plain:
         plain["items"] = _strict(plain["items"])

@@ -14,8 +14,10 @@ if TYPE_CHECKING:
     from mkdocs.structure.pages import Page
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-SOURCES: Final = ("*.md", "LICENSE", "docs/**/*.*", "examples/**/*.*", "deploy/schemas/*/*.json")
+SOURCES: Final = ("*.md", "LICENSE", "docs/**/*.*", "examples/**/*.*", "deploy/schemas/*/*.json", "tools/site/*.css")
 _LINK: Final = re.compile(r"\]\((?!\w+://|#)([^)#\s]+)")
+_ROW: Final = re.compile(r"^\|.*", re.MULTILINE)
+_CODE: Final = re.compile(r"`[^`]*`")
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
@@ -32,4 +34,6 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     """Let a link to a folder lead to its README, and drop the word that marks a block for the cluster tests."""
     folder = ROOT / posixpath.dirname(page.file.src_uri)
     markdown = _LINK.sub(lambda link: link[0].rstrip("/") + "/README.md" * (folder / link[1]).is_dir(), markdown)
+    # In the code of a table, GitHub needs `\|`, and Python-Markdown would show the backslash.
+    markdown = _ROW.sub(lambda row: _CODE.sub(lambda code: code[0].replace(r"\|", "|"), row[0]), markdown)
     return markdown.replace("```console cluster\n", "```console\n")

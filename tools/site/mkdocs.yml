@@ -10,6 +10,9 @@ theme:
   name: material
   font: false
   features: [content.code.copy, navigation.sections, search.highlight]
+plugins:
+  - search: {separator: '[\s\-.,:=/()\[\]]+'}
+extra_css: [tools/site/tables.css]
 markdown_extensions:
   - tables
   - pymdownx.highlight

@@ -226,6 +226,16 @@ def test_a_line_break_in_a_reason_imitates_no_line(cli):
         assert "\n2026-01-01" not in cli.ok(*command).out
 
 
+@pytest.mark.parametrize(
+    "kind,verb,end", [("rwmutex", "rlock", "ro"), ("rwmutex", "lock", "read"), ("semaphore", "acquire", "2")]
+)
+def test_a_command_that_takes_no_amount_in_the_name_warns_of_one(cli, kind, verb, end):
+    cli.ok(kind, "create", "t", "--keyed", *["--permits=2"] * (kind == "semaphore"))
+    assert f"includes ={end}; write t/a%3D{end}" in cli.ok(kind, verb, f"t/a={end}").err
+    assert "warning" not in cli.ok(kind, verb, f"t/b%3D{end}").err
+    assert "t/c%3Dread-only" in cli("exec", "--rwmutex=t/c=read-only", "--", "true").err
+
+
 def test_flags_warn_of_a_doubtful_key(cli):
     cli.ok("mutex", "create", "m", "--keyed")
     for command in (
