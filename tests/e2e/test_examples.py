@@ -116,9 +116,9 @@ def test_three_teams_keep_to_the_permits_of_a_warehouse_and_to_their_cap() -> No
         if event["type"] == "granted":
             held.add(holder)
             teams.add(split_guest(holder)[0])
-            assert len(held) <= 4
+            assert len(held) <= 4, events
             assert max(Counter(split_guest(each)[0] for each in held).values()) <= 2
-        elif event["type"] in {"released", "expired", "force-released", "reclaimed"}:
+        elif event["type"] in {"released", "expired", "force-released", "reclaimed", "returned", "lapsed"}:
             held.discard(holder)
     assert (teams, held) == ({namespaces[team].name for team in pods}, set())
 
