@@ -45,7 +45,8 @@ do
       lease.hold = true
       membership.settle(lease)
     end
-    holds.note(object, holder, NOW)
+    -- Later than a renewal of the same millisecond, so that a verdict from before this pod ends nothing.
+    holds.note(object, holder, math.max(NOW, (holds.seen(object, holder) or 0) + 1))
   end
 
   -- Lets the lease of a hold end with its last member.

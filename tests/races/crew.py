@@ -32,7 +32,7 @@ class Worker:
     """One process, and all that it has said. `over` is set once the process is gone."""
 
     def __init__(self, connection: socket.socket) -> None:
-        self._file = connection.makefile("rw", encoding="utf-8")
+        self._file = connection.makefile("r", encoding="utf-8")  # a write to it would drop the lines read ahead
         self._connection = connection
         self._news = threading.Condition()
         self._heard = 0
@@ -57,8 +57,7 @@ class Worker:
 
     def tell(self, do: str, **arguments: Any) -> None:
         """Tell a `serve` worker what to do next."""
-        self._file.write(json.dumps({"do": do, **arguments}) + "\n")
-        self._file.flush()
+        self._connection.sendall(json.dumps({"do": do, **arguments}).encode() + b"\n")
 
     def hear(self, *ops: str, timeout: float = PATIENCE) -> Line:
         """Return the next line that is about one of `ops`, skipping others; fail after `timeout` seconds."""

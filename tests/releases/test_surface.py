@@ -19,7 +19,8 @@ from tools.surface.entries import as_text, listed
 @pytest.mark.server
 @pytest.mark.extended
 def test_no_entry_of_the_public_surface_has_gone():
-    gone = listed().difference(*(each.entries() for each in (cluster, library, outputs, programs)))
+    present = {entry for each in (cluster, library, outputs, programs) for entry in each.entries()}
+    gone = listed() - present - {(owner, f"{name}!") for owner, name in present}  # required may become optional
     assert not gone, as_text(gone)
 
 

@@ -64,7 +64,6 @@ def test_a_hold_that_has_ended_lasts_while_a_member_runs(bench, mutex):
 def test_a_verdict_from_before_a_pod_has_joined_ends_nothing(bench, mutex):
     works(bench, "first")
     hold = tended(bench)
-    bench.clock.advance(1_000)
     works(bench, "resumed")
     bench.k.driver.run(holds.conclude(hold, "end"))
     assert (mutex.status().first.hold, hold.pause) == (True, 0)

@@ -1,5 +1,5 @@
-#!lua name=konductor_0c98fc1186
-local LIBRARY = 'konductor_0c98fc1186'
+#!lua name=konductor_b2b61c6cef
+local LIBRARY = 'konductor_b2b61c6cef'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1685,7 +1685,7 @@ do
       lease.hold = true
       membership.settle(lease)
     end
-    holds.note(object, holder, NOW)
+    holds.note(object, holder, math.max(NOW, (holds.seen(object, holder) or 0) + 1))
   end
   function holds.let_go(lease, why)
     call('HDEL', lease.key, 'hold')
