@@ -43,14 +43,12 @@ class Worker:
         self.pid = int(self.hear("started")["pid"])
 
     def _read(self) -> None:
-        try:
+        with suppress(OSError), self._file:  # the socket stays open until its file is closed
             for line in self._file:
                 if line.endswith("\n"):  # a killed process may have left half a line
                     with self._news:
                         self.lines.append(json.loads(line))
                         self._news.notify_all()
-        except OSError:
-            pass
         with self._news:
             self.over.set()
             self._news.notify_all()
