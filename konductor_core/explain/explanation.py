@@ -14,7 +14,7 @@ from konductor_core.explain.caps import cap_of
 from konductor_core.explain.causes import Cause, Diagnosis
 from konductor_core.explain.chain import Chain, Link
 from konductor_core.explain.deadlock import Deadlock, find_deadlock
-from konductor_core.explain.graph import WaitGraph, failures
+from konductor_core.explain.graph import WaitGraph, failures, has_failed, is_paused
 from konductor_core.explain.sentences import deadlocked, elsewhere, standing, taking_part
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in
@@ -179,10 +179,11 @@ class _Subject:
         self.waits: list[Wait] = []
         self.failed: list[Node] = []
         if ref is not None and ref in graph.refs():
-            self.waits = graph.waiting_for(ref)
-            failed = [each for each in graph.failed if ref in {each, each.parent}]
-            self.failed += map(Closed, failed)
-            for each in dict.fromkeys([ref, *failed]):
+            refs = [each for each in graph.refs() if ref in {each, each.parent}]
+            self.waits = [wait for each in refs for wait in graph.waiting_for(each)]
+            self.failed += (Closed(each) for each in refs if has_failed(graph.statuses.get(each)))
+            keys = [each for each in refs if each.key and _is_in_use(graph, each)]
+            for each in sorted(keys, key=lambda key: not graph.waiting(key)) or [ref]:
                 self.chain.object(each)
             return
         holders = sorted(graph.names().get(what, ()))
@@ -207,6 +208,11 @@ class _Subject:
             self.failed.append(FailedWork(at, pod))
         if parts:
             self.chain.note(f"{what} waits for nothing and holds nothing; {'; '.join(map(taking_part, parts))}", what)
+
+
+def _is_in_use(graph: WaitGraph, ref: ObjectRef) -> bool:
+    status = graph.statuses.get(ref)
+    return bool(graph.waiting(ref) or graph.held.get(ref)) or has_failed(status) or is_paused(status)
 
 
 def _placed(link: Link, namespace: str) -> Link:
