@@ -87,7 +87,8 @@ def _missing(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
     """Return the tables of the participants that have failed, with their remedies, and of the others to come."""
     failed = [[each.shown, *([each.id] if out.wide else ()), one_line(each.reason)] for each in status.failures]
     commands = {f"Logs:   {each.logs_command(status.namespace)}": None for each in status.failures[:3]}
-    commands |= {f"Rerun:  {each.rerun_command(status.namespace)}": None for each in status.failures if each.job}
+    reruns = (each.rerun_command(status.namespace) for each in status.failures)
+    commands |= {f"Rerun:  {command}": None for command in reruns if command}
     ids = {each.id for each in status.failures}
     rows = [[each.shown, *([each.id] if out.wide else ())] for each in status.missing if each.id not in ids]
     return [

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX, JOB_NAME, JOB_UID, PREFIX, WORK
 from konductor_core.pods.coordination import Coordination
+from konductor_core.values.identity import Kind
 from konductor_core.work.attempts import called
 from konductor_core.work.jobs import pod_of, ranges_of, ranges_text
 from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
@@ -32,7 +33,8 @@ class PipelineJob:
 
     A Job that an interrupted rerun has deleted has `deleted_ms`. One that was deleted after it had failed is known by
     its `failure`. `work` is the name that all attempts share, by default as the webhook has noted it in the Job's
-    `pods`. The objects in `waits` and `arrives` lack the `run` as their key.
+    `pods`. The objects in `waits` and `arrives` lack the `run` as their key. `mutexes` are those of its namespace that
+    the annotations of all its pods acquire.
     """
 
     body: Json
@@ -46,6 +48,7 @@ class PipelineJob:
     annotated_waits: set[ObjectRef] = field(init=False)
     waits: set[ObjectRef] = field(init=False)
     arrives: set[ObjectRef] = field(init=False)
+    mutexes: set[ObjectRef] = field(init=False)
     _arrival_ids: list[dict[ObjectRef, str]] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -54,6 +57,7 @@ class PipelineJob:
         annotations = _annotations(self.spec["template"])
         differs_by_index = any(JOB_INDEX in text for name, text in annotations.items() if name.startswith(PREFIX))
         self.annotated_waits, self.waits, self._arrival_ids = set(), set(), []
+        mutexes = []
         for index in self.indexes if differs_by_index and self.indexes else [0]:
             pod = pod_of(self.body, self.cron_job, index)
             asked = Coordination.from_annotations(pod["metadata"]["annotations"])
@@ -61,11 +65,14 @@ class PipelineJob:
             self.run, self.arrive_on = asked.run, asked.arrive_on if asked.arrives else "command"
             self.annotated_waits |= {wait.ref(self.namespace) for wait in asked.waits}
             self.waits |= self.annotated_waits | {step.ref for step in steps if step.verb == "wait"}
+            acquired = (each.ref(self.namespace) for each in asked.acquires)
+            mutexes.append({ref for ref in acquired if (ref.kind, ref.namespace) == (Kind.MUTEX, self.namespace)})
             self._arrival_ids.append(
                 {step.ref: step.arrival or asked.arrival_id for step in steps if step.verb == "arrive"}
                 | {arrive.ref(self.namespace): asked.arrival_id for arrive in asked.arrives}
             )
         self.arrives = {ref for arrival_ids in self._arrival_ids for ref in arrival_ids}
+        self.mutexes = set.intersection(*mutexes)
 
     @classmethod
     def scheduled(cls, cron_job: Json, moment: datetime, failure: Failure | None = None) -> PipelineJob:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from koncli.rerun.arrivals import JobArrivals
 from koncli.rerun.victims import failed_in_wait, was_superseded
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from koncli.rerun.jobs import PipelineJob
     from koncli.rerun.victims import History
     from konductor_core.models import Status
+
+_SUPERSEDED: Final = "was superseded, as the onConflict of its mutex asks"
 
 
 class Namespace(Protocol):
@@ -90,12 +92,15 @@ def make_plan(
     Raises `Denied` if a CronJob forbids it, unless `force` is given.
     """
     plan = Plan()
-    jobs, statuses = _with_victims(namespace, chosen)
+    futile, closed = _behind_superseded(namespace, chosen)
+    jobs, statuses = _with_victims(namespace, [job for job in chosen if job.name not in futile])
+    plan.left = {name: why for name, why in futile.items() if name not in jobs}
+    plan.done = [job.name for job in chosen if job.name in plan.left and not job.exists]
     for job in namespace.jobs.values():
         if job.is_due and job.name not in jobs and (waits := _waits_among(namespace, job, statuses)):
             awaited = next(iter(waits.values())).ref.id
-            plan.left[job.name] = f"has failed, but not in its wait for {awaited} in this run and epoch"
-    statuses |= {status.ref: status for status in objects}
+            plan.left.setdefault(job.name, f"has failed, but not in its wait for {awaited} in this run and epoch")
+    statuses |= {status.ref: status for status in objects if status.ref not in closed}
     for job in jobs.values():
         arrivals = JobArrivals(job, _read_all(namespace, job.arrives, job.run))
         if why := _why_not(namespace, job, arrivals):
@@ -135,6 +140,18 @@ def _with_victims(
             return jobs, closed
 
 
+def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> tuple[dict[str, str], set[ObjectRef]]:
+    """Return the superseded Jobs and their victims, each with the reason to leave it, and the objects in between."""
+    losers = [job for job in chosen if job.is_due and was_superseded(job, lambda ref: namespace.read(ref, ""))]
+    futile, closed = dict.fromkeys((job.name for job in losers), _SUPERSEDED), set[ObjectRef]()
+    for loser in losers:
+        jobs, statuses = _with_victims(namespace, [loser])
+        closed |= statuses.keys()
+        for job in (job for job in jobs.values() if job.is_due):
+            futile.setdefault(job.name, f"depends on job/{loser.name}, which was superseded")
+    return futile, closed
+
+
 def _is_held_up(namespace: Namespace, job: PipelineJob, closed: Collection[ObjectRef]) -> bool:
     """Tell if a Job waits for one of the closed objects, or has failed in that wait."""
     if job.outcome == "Complete":
@@ -152,7 +169,7 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
     if job.controller:
         return f"has failed, and belongs to {job.controller}: run that again"
     if was_superseded(job, lambda ref: namespace.read(ref, "")):
-        return "was superseded, as the onConflict of its mutex asks"
+        return _SUPERSEDED
     last = max([job, *attempts(namespace.jobs.values(), job)], key=_rank)
     if last is not job:
         return f"was repeated by job/{last.name}"

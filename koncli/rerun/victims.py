@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from koncli.rerun.jobs import time_ms
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import Failed, Superseded, WaitTimeout
-from konductor_core.explain import graph
+from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, JOB_INDEX, SCHEDULING_GATE
 from konductor_core.values.identity import Kind
 from konductor_core.work.attempts import called, exit_of, is_superseded
+from konductor_core.work.schedules import scheduled_time
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -85,9 +86,11 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
 
 
 def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> bool:
-    """Tell if `onConflict` has ended a Job: by the controller's report, by its last pods, or by its failure policy."""
+    """Tell if `onConflict` would end a Job, or has: by the controller's report, its last pods or its failure policy."""
+    if any(_is_overtaken(job, read(ref)) for ref in job.mutexes):
+        return True
     if job.failure:
-        return graph.is_superseded(job.failure)
+        return job.failure.is_superseded
     pods = _last_failed_pods(job.pods)
     if any(map(is_superseded, pods)) or re.match(f"Container {ACQUIRER} .* code {Superseded.exit_code} ", job.message):
         return True
@@ -97,6 +100,14 @@ def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None])
     steps = (step for words in commands for step in steps_of(words, job.namespace) if step.verb == "acquire")
     mutexes = (read(ref.parent) for step in steps for ref in step.objects if ref.kind == Kind.MUTEX)
     return any(status and getattr(status.spec, "on_conflict", "Queue") != "Queue" for status in mutexes)
+
+
+def _is_overtaken(job: PipelineJob, mutex: Status | None) -> bool:
+    """Tell if a mutex has seen a request of a later second than the Job's. A replaced holder leaves no pod."""
+    if not isinstance(mutex, MutexStatus) or mutex.spec.on_conflict not in {"KeepNewest", "Replace"}:
+        return False
+    moment = scheduled_time(job.body["metadata"], job.cron_job)
+    return not isinstance(moment, str) and int(moment.timestamp()) < (mutex.newest_ms or 0) // 1000
 
 
 def _last_failed_pods(pods: Sequence[Json]) -> list[Json]:

@@ -6,7 +6,6 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, cast
 
-from konductor_core.errors import Superseded
 from konductor_core.explain.caps import Cap, cap_of
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.barrier import BarrierStatus
@@ -16,7 +15,6 @@ from konductor_core.models.once import OnceStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
-from konductor_core.pods.annotations import ACQUIRER, SUPERSEDED
 from konductor_core.values.guests import guest_of, holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
@@ -42,7 +40,6 @@ __all__ = [
     "has_failed",
     "is_lock",
     "is_paused",
-    "is_superseded",
     "outstanding",
     "resumes_by_itself",
     "terms",
@@ -377,12 +374,6 @@ def aliases(*names: str) -> set[str]:
 def failures(status: Status | None) -> Sequence[Failure]:
     """Return the failed participants of a barrier or a wait group."""
     return status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
-
-
-def is_superseded(failure: Failure) -> bool:
-    """Tell if the `onConflict` of a mutex has ended a participant."""
-    marks = f"{ACQUIRER} exited with code {Superseded.exit_code}", f"({SUPERSEDED})"
-    return any(mark in failure.reason for mark in marks)
 
 
 def has_failed(status: Status | None) -> bool:

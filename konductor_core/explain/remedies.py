@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
 from konductor_core.errors import did_you_mean
-from konductor_core.explain.graph import Absent, Wait, is_superseded, unmet
+from konductor_core.explain.graph import Absent, Wait, unmet
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
@@ -111,7 +111,7 @@ def _reopening(ref: ObjectRef) -> str:
 
 def _rerun(work: FailedWork) -> Remedy:
     ref, job = work.ref, work.failure.job if work.failure else workloads_of(work.name)[0]
-    if work.failure and is_superseded(work.failure):
+    if work.failure and work.failure.is_superseded:
         return Remedy("end the Jobs that still wait for it: a newer run has taken over")
     if not job or (job == work.name and not work.failure):
         reopen = _reopening(ref) if not work.failure else ""

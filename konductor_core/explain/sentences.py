@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from konductor_core.explain.caps import cap_of
-from konductor_core.explain.graph import is_lock, is_superseded, terms, unmet
+from konductor_core.explain.graph import is_lock, terms, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import GateStatus
@@ -219,7 +219,7 @@ def failed(failures: Sequence[Failure]) -> str:
     who = f"Job {first.job}" if first.job else f"Pod {first.shown}"
     if first.job and indexes and all(map(str.isdecimal, indexes)):
         who += f", {'indexes' if indexes[1:] else 'index'} {named(sorted(indexes, key=int))},"
-    if is_superseded(first):
+    if first.is_superseded:
         return f"{who} was superseded, as the onConflict of its mutex asks"
     waited = f" in its wait for {named(first.waited_for.split())}" if first.waited_for else ""
     return f"{who} failed{waited}: {first.reason.partition(f', job/{first.job} ended with ')[0]}"

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import Any, Final, Literal
 
+from konductor_core.errors import Superseded
 from konductor_core.models.base import Model, choice, count, items, moment, text
 from konductor_core.models.objects import Named, named
 
 __all__ = ["Failure", "OnFailure", "failure_list", "failure_policy"]
 
 OnFailure = Literal["Wait", "Fail"]
+
+_SUPERSEDED: Final = re.compile(rf"konductor-acquire exited with code {Superseded.exit_code}\b|\(Superseded\)")
+"""The stored reasons of a pod that has lost while it waited, and of one that was replaced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +42,11 @@ class Failure(Named, Model):
         """Who has failed and why, for messages."""
         return f"{self.shown} has failed: {self.reason}"
 
+    @property
+    def is_superseded(self) -> bool:
+        """True if the `onConflict` of a mutex has ended it."""
+        return bool(_SUPERSEDED.search(self.reason))
+
     def logs_command(self, namespace: str) -> str:
         """Return the command that shows its logs, or the Events of a Job that has left no pod."""
         if not self.pod:
@@ -45,8 +55,9 @@ class Failure(Named, Model):
         return _command("kubectl", "-n", namespace, "logs", f"pod/{self.pod}", *container)
 
     def rerun_command(self, namespace: str) -> str:
-        """Return the command that runs its Job again; nothing without a Job."""
-        return _command("koncli", "rerun", f"job/{self.job}", "-n", namespace) if self.job else ""
+        """Return the command that runs its Job again; nothing without a Job, or if that was superseded."""
+        is_due = self.job and not self.is_superseded
+        return _command("koncli", "rerun", f"job/{self.job}", "-n", namespace) if is_due else ""
 
     def sentence(self, namespace: str) -> str:
         """Return the summary with both commands; for a failed wait, with the command that finds its cause."""

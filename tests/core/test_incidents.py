@@ -12,7 +12,7 @@ from konductor_core.explain.explanation import explain
 from konductor_core.explain.overview import overview
 from konductor_core.flows.obstacles import UNREADY, Obstacle
 from konductor_core.flows.scenes import Awaited, Scene
-from konductor_core.models import BarrierSpec, Failure, SemaphoreSpec
+from konductor_core.models import BarrierSpec, Failure, MutexSpec, Pause, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import MINUTE, NOW, barrier, lease, listener, permits, waiter
@@ -228,3 +228,27 @@ def test_a_chain_of_thousands_of_waits_is_followed_to_its_end():
 )
 def test_kubectl_shows_without_which_job_a_barrier_cannot_open(failures, spec, shown):
     assert project(stage("b", failures=failures, spec=spec), {}, 1).get("blockedBy") == shown
+
+
+@pytest.mark.parametrize(
+    "reason, is_offered",
+    [
+        ("container main exited with code 7", True),
+        ("container konductor-acquire exited with code 70", True),
+        ("container konductor-acquire exited with code 7, job/x ended with PodFailurePolicy", False),
+        ("the pod was stopped (Superseded)", False),
+    ],
+)
+def test_no_rerun_is_offered_for_a_superseded_job(reason, is_offered):
+    assert ("koncli rerun" in replace(failure(EXTRACT), reason=reason).sentence("etl")) == is_offered
+
+
+def test_a_keyed_object_is_explained_by_its_keys_in_use():
+    def of_key(key, *holders_and_waiters, **more):
+        return permits(Kind.MUTEX, "m", *holders_and_waiters, key=key, spec=MutexSpec(keyed=True), **more)
+
+    pause = Pause(by="ops", reason="429", since_ms=NOW, key="paused")
+    keys = of_key("idle"), of_key("paused", pauses=(pause,)), of_key("wanted", (lease("slow"),), (waiter("next"),))
+    found = explain(Scene("etl", (of_key(""), *keys)), "mutex/m")
+    assert [link.object for link in found.chain if not link.depth] == ["mutex/m/wanted", "mutex/m/paused"]
+    assert (found.waiting, [cause.text for cause in found.causes]) == (True, ["slow has held mutex/m/wanted for 1m"])

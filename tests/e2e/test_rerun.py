@@ -1,6 +1,7 @@
 """`koncli rerun` with Kubernetes' garbage collector, admission and RBAC."""
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -8,7 +9,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import kubectl
+from tests.e2e.test_admission import annotated
+from tests.e2e.test_admission import job as job_of
 from tests.e2e.test_bad_night import barrier, ends, job, soon
+from tests.e2e.test_kinds import STAY, eventually, konductor
 
 RULES = [
     {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["get", "list", "create", "delete"]},
@@ -91,3 +95,40 @@ def test_a_job_whose_pods_would_be_refused_is_not_deleted(namespace):
     done = rerun(namespace, "job/broken")
     assert (done.returncode, metadata(namespace, "job/broken")["uid"]) == (4, uid)
     assert 'serviceaccount "worker" not found' in done.stderr
+
+
+def test_a_replaced_holder_that_has_left_no_pod_is_not_run_again(namespace):
+    namespace.apply(konductor("Mutex", "m", onConflict="Replace"))
+    namespace.apply(
+        job_of("old", annotated("old", STAY.replace("exit 0", "exit 1"), acquire_mutex="m"), backoffLimit=0)
+    )
+    eventually("it runs", lambda: namespace.get("job/old")["status"].get("ready"))
+    namespace.apply(job_of("new", annotated("new", "true", acquire_mutex="m")))
+    namespace("wait", "--for=condition=Failed", "job/old", "--timeout=120s")
+    uid = metadata(namespace, "job/old")["uid"]
+    assert "was superseded" in rerun(namespace, "job/old").stdout
+    assert metadata(namespace, "job/old")["uid"] == uid
+
+
+def test_the_slot_of_an_evicted_pod_goes_to_its_rerun_after_the_pause_with_a_higher_token(namespace):
+    def grant():
+        printed = namespace("logs", "-l", "job-name=suite", "-c", "main", check=False)
+        return re.findall(r"(db-a) (\d+)", printed)
+
+    namespace.apply(konductor("Semaphore", "dbs", slots=["db-a"]))
+    script = "cd /var/run/konductor/grants/semaphore-dbs; echo $(cat slot) $(cat token); exec sleep 600"
+    suite = annotated("suite", script, acquire_semaphore="dbs")
+    suite["spec"]["terminationGracePeriodSeconds"] = 1
+    namespace.apply(job_of("suite", suite, backoffLimit=0))
+    eventually("it has the slot", grant)
+    ((_, token),) = grant()
+    namespace.run("pauses", "koncli semaphore pause dbs")
+    pod = namespace("get", "pods", "-l", "job-name=suite", "-o", "jsonpath={.items[0].metadata.name}")
+    eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}})
+    namespace("create", "--raw", f"/api/v1/namespaces/{namespace.name}/pods/{pod}/eviction", "-f", "-", given=eviction)
+    namespace("wait", "--for=condition=Failed", "job/suite", "--timeout=120s")
+    assert rerun(namespace, "job/suite").returncode == 0
+    namespace.until_status("semaphore/dbs", {"phase": "Paused", "inUse": 0, "waiting": 1})
+    namespace.run("resumes", "koncli semaphore resume dbs")
+    eventually("the rerun has the slot", grant)
+    assert int(grant()[0][1]) > int(token)

@@ -1,5 +1,7 @@
 """What a rerun starts, reopens and leaves alone."""
 
+from dataclasses import replace
+
 import pytest
 
 from koncli.rerun.jobs import PipelineJob
@@ -8,7 +10,7 @@ from koncli.rerun.victims import History
 from konductor_core.errors import Denied
 from konductor_core.models import GateStatus, MutexSpec
 from konductor_core.values.identity import Kind
-from konductor_core.work.schedules import SCHEDULED
+from konductor_core.work.schedules import FIRST_CREATED, SCHEDULED
 from tests.cli.rerun.given import (
     MINUTE,
     T0,
@@ -18,6 +20,7 @@ from tests.cli.rerun.given import (
     failure_of,
     gate,
     job_of,
+    ms,
     pod_of,
     spec_of,
     stamp,
@@ -304,3 +307,30 @@ def test_a_superseded_job_is_left_alone(script, pod, on_conflict, is_left):
     mutex = permits(Kind.MUTEX, "m", spec=MutexSpec(on_conflict=on_conflict))
     plan = Namespace(job_of("old", spec_of(script), pods=[pod]), mutex).plan("old")
     assert (started(plan), "superseded" in plan.left.get("old", "")) == ([] if is_left else ["old"], is_left)
+
+
+@pytest.mark.parametrize(
+    "on_conflict,newest_ms,annotations,is_left",
+    [
+        ("Replace", ms(11), {}, True),
+        ("KeepNewest", ms(11), {}, True),
+        ("Replace", ms(10.5), {}, False),
+        ("Replace", None, {}, False),
+        ("Skip", ms(11), {}, False),
+        ("Replace", ms(5), {FIRST_CREATED: stamp(1)}, True),
+        ("Replace", ms(11), {SCHEDULED: stamp(11)}, False),
+    ],
+)
+def test_a_job_without_pods_is_left_alone_if_it_would_lose_again(on_conflict, newest_ms, annotations, is_left):
+    old = job_of("old", spec_of(acquire_mutex="m"), annotations=annotations)
+    mutex = permits(Kind.MUTEX, "m", spec=MutexSpec(on_conflict=on_conflict), newest_ms=newest_ms)
+    assert started(Namespace(old, replace(mutex, namespace="etl")).plan("old")) == ([] if is_left else ["old"])
+
+
+@pytest.mark.parametrize("chosen", [["old"], ["old", "load", "report"]])
+def test_what_waits_for_a_superseded_job_is_left_alone(chosen):
+    old = job("old", arrive_barrier="a", pods=[pod_of(ended("konductor-acquire", 7))])
+    namespace = Namespace(old, A, B, REPORT, job("load", wait_barrier="a", arrive_barrier="b"))
+    plan = namespace.plan(*chosen, objects=[A, B] if chosen[1:] else [])
+    assert (started(plan), plan.reopen) == ([], [])
+    assert plan.left["load"] == plan.left["report"] == "depends on job/old, which was superseded"
