@@ -90,6 +90,8 @@ operation('permit_define', GROWS, function()
   finish()
   if code == CREATED then
     keys.announce_creation(object)
+  elseif code == UPDATED then
+    keys.wake_waiters(object)
   end
   return {code, until_moment(next_moment(object)), object.epoch, owner}
 end)

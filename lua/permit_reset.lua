@@ -6,6 +6,7 @@
 
 --@import finish: finish, next_moment
 --@import journal: broadcast, record
+--@import keys: keys
 --@import permit_lifecycle: lifecycle, object_for
 --@import retries: recall, remember
 
@@ -22,6 +23,7 @@ operation('permit_reset', FREES, function()
   if not lifecycle.drop_leases(object) then
     return {UNFINISHED, 0}
   end
+  keys.wake_waiters(object)
   lifecycle.begin_epoch(object)
   remember(object, request, object.epoch)
   record(object, 'reset', '', '', '', detail)

@@ -6,26 +6,10 @@
 -- GUARANTEE: a retry gets the first code, and spares a pause that has begun since.
 
 --@import finish: finish, next_moment
---@import journal: wake
---@import key_lists: key_lists
+--@import keys: keys
 --@import pauses: pauses
 --@import permit_lifecycle: object_for
 --@import retries: recall, remember
-
-local WOKEN_OF_KEY = 3
-
--- Lets the first waiters of each key ask again. Beyond the steps of a call, they do so at their heartbeat.
-local function wake_keys(object)
-  for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
-    local meta = object.meta .. '/' .. key
-    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, WOKEN_OF_KEY) or {}) do
-      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
-      if request then
-        wake(request, 'look')
-      end
-    end
-  end
-end
 
 operation('permit_resume', FREES, function()
   local request, object = ARGV[1], object_for()
@@ -36,10 +20,13 @@ operation('permit_resume', FREES, function()
     code = object.own_pause and RESUMED or UNCHANGED
     remember(object, request, code)
     pauses.remove(object, object.own_pause and ARGV[2])
-    if code == RESUMED and object.keyed and not object.parent then
-      wake_keys(object)
-    end
   end
   finish()
+  if code == RESUMED then
+    keys.wake_waiters(object)
+    if object.conflict == 'Replace' and object.waiters > 0 then
+      keys.wake_first(object.meta) -- they stop a holder that the pause has spared
+    end
+  end
   return {code, until_moment(next_moment(object)), text(NOW), pauses.both(object)}
 end)

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_b2b61c6cef"
+NAME: Final = "konductor_9ac92fc67a"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -15,6 +15,7 @@ local conflicts = {}
 
 do
   local POD_MEMORY = 86400000
+  local DEFERRED = '0'
 
   local function mutexes_of(ask)
     local objects = {}
@@ -83,17 +84,31 @@ do
     end
   end
 
-  -- Asks the holder to stop, and returns its token; nil if there is none. Its hold ends, so that no pod follows.
-  local function stop_holder(object, ask)
+  local function holding_lease(object)
     local holder = members(object.leases, 0, 1)[1]
-    local lease = holder and membership.read(object, holder)
+    return holder and membership.read(object, holder)
+  end
+
+  -- Asks the holder to stop, and returns its token; nil if there is none. Its hold ends, so that no pod follows. During
+  -- a pause, that is deferred.
+  local function stop_holder(object, ask)
+    local lease = holding_lease(object)
     if lease and lease.token ~= newest.of(object).stops then
-      record(object, 'superseded', holder, lease.token, '', ask.holder)
+      if object.pause then
+        return DEFERRED .. lease.token
+      end
+      record(object, 'superseded', lease.holder, lease.token, '', ask.holder)
       if lease.hold then
-        holds.supersede(object, holder)
+        holds.supersede(object, lease.holder)
       end
     end
     return lease and lease.token
+  end
+
+  -- True if a pause has ended, and the holder that it has spared is still there.
+  local function is_overdue(object)
+    local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
+    return lease and newest.of(object).stops == DEFERRED .. lease.token
   end
 
   -- Makes a request that has not lost the newest of its mutexes.
@@ -106,6 +121,8 @@ do
         local replaces = object.conflict == 'Replace' and newest.is_before(before.time, ask.time)
         newest.put(object, ask, replaces and stop_holder(object, ask) or before.stops)
         dismiss_older(object)
+      elseif ask.time > 0 and is_overdue(object) then
+        newest.put(object, before, stop_holder(object, before))
       end
     end
   end

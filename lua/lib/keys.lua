@@ -12,6 +12,8 @@ local MAKES, USES = 'makes', 'uses'
 local keys = {}
 
 do
+  local FIRST_WAITERS = 3
+
   -- Returns the argument that says how long a key is kept after its last use; nil for an object that is not keyed.
   function keys.ttl_argument(i)
     local ttl = whole(i, 'keyttl', 0)
@@ -160,6 +162,25 @@ do
     else
       call('SREM', index_key(), object.id)
       key_lists.clear(object.meta)
+    end
+  end
+
+  -- Lets the first waiters of an object or key ask again.
+  function keys.wake_first(meta)
+    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, FIRST_WAITERS) or {}) do
+      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
+      if request then
+        wake(request, 'look')
+      end
+    end
+  end
+
+  -- Does that for each key of a keyed object. Beyond the steps of a call, waiters ask at their heartbeat.
+  function keys.wake_waiters(object)
+    if object.keyed and not object.parent then
+      for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
+        keys.wake_first(object.meta .. '/' .. key)
+      end
     end
   end
 

@@ -1,5 +1,6 @@
 -- The newest request of a mutex with `onConflict`. The mutex remembers it after its end, in the field `latest`:
--- '<time> <work> <token> <holder>'. The token is that of the lease which it has asked to stop, if any.
+-- '<time> <work> <token> <holder>'. The token is that of the lease which it has asked to stop, if any. With a 0
+-- before it, a pause has deferred that.
 
 --@import journal: set
 --@export newest

@@ -150,3 +150,19 @@ def test_queue_again_lets_an_old_job_run(bench):
     newer.leave(newer.wait().token)
     assert mutex.define("1h").action == "updated"
     assert of_job(bench, 1).wait().granted
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+def test_a_pause_defers_the_replacement_of_the_holder_and_of_no_later_one(bench, has_left):
+    mutex = mutex_with(bench, "Replace")
+    assert of_job(bench, 1).wait().granted
+    mutex.pause()
+    first, second = of_job(bench, 2), of_job(bench, 2, "b")
+    assert [each.wait().code for each in (first, second, first)] == [Code.QUEUED] * 3
+    assert mutex.status().first.superseded_by == ""
+    if has_left:
+        mutex.force_release("job1-a")
+    mutex.resume()
+    assert first.messages()[-1] == "look"
+    assert [each.wait().granted for each in (first, second)] == [has_left, False]
+    assert mutex.status().first.superseded_by == ("" if has_left else "job2-a")

@@ -112,6 +112,17 @@ def test_the_pauses_of_an_object_and_of_its_keys_are_independent(bench):
     assert (waiter.wait().granted, is_granted(bench, "x/acme")) == (True, False)
 
 
+@pytest.mark.parametrize("change", ["reset", "override"])
+def test_the_waiters_of_a_key_ask_again_when_its_object_changes(bench, change):
+    whole = bench.semaphore(keyed=True)
+    bench.ask("p", name="x/acme").attempt()
+    waiter = bench.ask("q", name="x/acme")
+    waiter.wait()
+    whole.reset() if change == "reset" else bench.semaphore(keyed=True, overrides={"acme": 2})
+    assert waiter.messages()[-1:] == ["look"]
+    assert waiter.wait().granted
+
+
 def test_a_paused_key_is_kept_until_its_pause_ends(bench):
     whole = bench.semaphore(keyed=True, key_ttl="1m")
     acme = bench.k.semaphore("x", key="acme")

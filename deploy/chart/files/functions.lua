@@ -1,5 +1,5 @@
-#!lua name=konductor_b2b61c6cef
-local LIBRARY = 'konductor_b2b61c6cef'
+#!lua name=konductor_9ac92fc67a
+local LIBRARY = 'konductor_9ac92fc67a'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -560,6 +560,7 @@ local awaited_key, index_key, meta_of, split_id = lib.names.awaited_key, lib.nam
 local MAKES, USES = 'makes', 'uses'
 local keys = {}
 do
+  local FIRST_WAITERS = 3
   function keys.ttl_argument(i)
     local ttl = whole(i, 'keyttl', 0)
     return ttl > 0 and text(ttl) or nil
@@ -676,6 +677,21 @@ do
     else
       call('SREM', index_key(), object.id)
       key_lists.clear(object.meta)
+    end
+  end
+  function keys.wake_first(meta)
+    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, FIRST_WAITERS) or {}) do
+      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
+      if request then
+        wake(request, 'look')
+      end
+    end
+  end
+  function keys.wake_waiters(object)
+    if object.keyed and not object.parent then
+      for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
+        keys.wake_first(object.meta .. '/' .. key)
+      end
     end
   end
   function keys.announce_creation(object)
@@ -3507,6 +3523,7 @@ local memory_key, recall = lib.retries.memory_key, lib.retries.recall
 local conflicts = {}
 do
   local POD_MEMORY = 86400000
+  local DEFERRED = '0'
   local function mutexes_of(ask)
     local objects = {}
     for _, item in ipairs(ask.items) do
@@ -3564,16 +3581,26 @@ do
       end
     end
   end
-  local function stop_holder(object, ask)
+  local function holding_lease(object)
     local holder = members(object.leases, 0, 1)[1]
-    local lease = holder and membership.read(object, holder)
+    return holder and membership.read(object, holder)
+  end
+  local function stop_holder(object, ask)
+    local lease = holding_lease(object)
     if lease and lease.token ~= newest.of(object).stops then
-      record(object, 'superseded', holder, lease.token, '', ask.holder)
+      if object.pause then
+        return DEFERRED .. lease.token
+      end
+      record(object, 'superseded', lease.holder, lease.token, '', ask.holder)
       if lease.hold then
-        holds.supersede(object, holder)
+        holds.supersede(object, lease.holder)
       end
     end
     return lease and lease.token
+  end
+  local function is_overdue(object)
+    local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
+    return lease and newest.of(object).stops == DEFERRED .. lease.token
   end
   function conflicts.win(ask)
     for _, object in ipairs(mutexes_of(ask)) do
@@ -3584,6 +3611,8 @@ do
         local replaces = object.conflict == 'Replace' and newest.is_before(before.time, ask.time)
         newest.put(object, ask, replaces and stop_holder(object, ask) or before.stops)
         dismiss_older(object)
+      elseif ask.time > 0 and is_overdue(object) then
+        newest.put(object, before, stop_holder(object, before))
       end
     end
   end
@@ -4183,6 +4212,8 @@ operation('permit_define', GROWS, function()
   finish()
   if code == 'created' then
     keys.announce_creation(object)
+  elseif code == 'updated' then
+    keys.wake_waiters(object)
   end
   return {code, until_moment(next_moment(object)), object.epoch, owner}
 end)
@@ -4238,6 +4269,7 @@ end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local broadcast, record = lib.journal.broadcast, lib.journal.record
+local keys = lib.keys.keys
 local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
 operation('permit_reset', FREES, function()
@@ -4253,6 +4285,7 @@ operation('permit_reset', FREES, function()
   if not lifecycle.drop_leases(object) then
     return {'unfinished', 0}
   end
+  keys.wake_waiters(object)
   lifecycle.begin_epoch(object)
   remember(object, request, object.epoch)
   record(object, 'reset', '', '', '', detail)
@@ -4283,23 +4316,10 @@ end)
 end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
-local wake = lib.journal.wake
-local key_lists = lib.key_lists.key_lists
+local keys = lib.keys.keys
 local pauses = lib.pauses.pauses
 local object_for = lib.permit_lifecycle.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
-local WOKEN_OF_KEY = 3
-local function wake_keys(object)
-  for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
-    local meta = object.meta .. '/' .. key
-    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, WOKEN_OF_KEY) or {}) do
-      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
-      if request then
-        wake(request, 'look')
-      end
-    end
-  end
-end
 operation('permit_resume', FREES, function()
   local request, object = ARGV[1], object_for()
   local code = recall(object, request)
@@ -4309,11 +4329,14 @@ operation('permit_resume', FREES, function()
     code = object.own_pause and 'resumed' or 'unchanged'
     remember(object, request, code)
     pauses.remove(object, object.own_pause and ARGV[2])
-    if code == 'resumed' and object.keyed and not object.parent then
-      wake_keys(object)
-    end
   end
   finish()
+  if code == 'resumed' then
+    keys.wake_waiters(object)
+    if object.conflict == 'Replace' and object.waiters > 0 then
+      keys.wake_first(object.meta) -- they stop a holder that the pause has spared
+    end
+  end
   return {code, until_moment(next_moment(object)), text(NOW), pauses.both(object)}
 end)
 end
