@@ -25,7 +25,15 @@ from konductor_core.values.identity import ObjectRef
 
 __all__ = ["cycles", "refused", "too_few_arrivals", "undefined", "unopened"]
 
-_DOES = {"wait": "waits for", "acquire": "acquires", "arrive": "arrives at", "open": "uses"}
+_DOES = {
+    "wait": "waits for",
+    "acquire": "acquires",
+    "arrive": "arrives at",
+    "open": "uses",
+    "pause": "pauses",
+    "delay": "pauses",
+    "resume": "resumes",
+}
 _GUESSES = 20
 """Unknown names for which a similar one is looked for. Each takes a comparison with all names."""
 

@@ -66,7 +66,8 @@ def without_key(search: Search) -> None:
     """Warn of a keyed object that an annotation or a command names with neither a key nor a run."""
     pipeline = search.pipeline
     for workload in pipeline.workloads:
-        words = {ref: step.word for step in workload.steps if step.verb != "define" for ref in step.objects}
+        steps = (step for step in workload.steps if step.verb not in {"define", "pause", "delay", "resume"})
+        words = {ref: step.word for step in steps for ref in step.objects}
         for ref, word in words.items():
             if not ref.key and (spec := pipeline.objects.get(ref)) and spec.keyed:
                 run = f", or give the pods a {Annotation.RUN}" if Kind(ref.kind).opens else ""

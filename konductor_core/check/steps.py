@@ -17,7 +17,9 @@ if TYPE_CHECKING:
 
 __all__ = ["Step", "Steps", "Verb", "annotated"]
 
-Verb = Literal["wait", "acquire", "release", "arrive", "open", "define", "pause", "resume", "refused", "doubted"]
+Verb = Literal[
+    "wait", "acquire", "release", "arrive", "open", "define", "pause", "delay", "resume", "refused", "doubted"
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +28,7 @@ class Step:
 
     `open` stands for each step that helps a wait group, a once or a gate to open. A step that is not `sure` may be left
     out, because a shell decides. `word` stands near it in the manifest. For a call that is `refused` or `doubted`, it
-    is the reason, and there is no object.
+    is the reason, and there is no object. A `delay` is a pause with an end.
     """
 
     verb: Verb

@@ -424,6 +424,14 @@ def test_a_pause_is_found_if_nothing_ends_it(script, found):
     assert ["no pod resumes it" in str(each) for each in report.findings] == [True] * found
 
 
+def test_a_pause_may_name_all_keys_but_no_unknown_object():
+    keyed = "apiVersion: konductor.io/v1\nkind: Mutex\nmetadata: {name: table}\nspec: {keyed: true}"
+    whole = checked(keyed, job("upgrade", command="[sh, -c, 'koncli mutex pause table; koncli mutex resume table']"))
+    assert ([*whole.findings], [*whole.warnings]) == ([], [])
+    (finding,) = checked(keyed, job("upgrade", command="[koncli, mutex, pause, tabel, --for, 1s]")).findings
+    assert "pauses mutex/tabel, which no manifest defines: did you mean mutex/table?" in str(finding)
+
+
 def test_the_place_is_the_line_of_the_mistake_in_a_file_of_several_documents() -> None:
     text = f"{DB}\n---\n# a job\n{job('dump')}\n---\n{job('use', 'konductor.io/acquire-mutex: bd')}\n"
     assert [(each.source, each.line) for each in examine(read_parts(text, "all.yaml")).findings] == [("all.yaml", 6)]
