@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -39,6 +40,8 @@ def _overrides(texts: tuple[str, ...]) -> dict[str, int]:
         key, _, permits = text.rpartition("=")
         if not (key and permits.isascii() and permits.isdecimal() and len(permits) < 20):
             raise InvalidInput(f"--override {quoted(text)} is not KEY=PERMITS: write it like acme=10")
+        if re.search(r"=[0-9]+,", key):
+            raise InvalidInput(f"--override {quoted(text)} is a list: repeat --override, or write %2C in a key")
         key = unescaped(key, "--override")
         if key in overrides:
             raise InvalidInput(f"--override names the key {quoted(key)} twice: take one out")

@@ -79,6 +79,8 @@ class Board:
         self._client = client
         self._lock = threading.Lock()
         self._seen: dict[tuple[Kind, str], list[Seen]] = {}
+        self._parents: dict[tuple[Kind, str], Status] = {}
+        """The keyed objects that are shown by their keys."""
         self._events: dict[ObjectRef, list[Event]] = {}
         self._trouble = ("", 0.0)
         self._newest: tuple[Happened, ...] | None = None
@@ -109,10 +111,13 @@ class Board:
             if events:
                 self._events[ObjectRef(kind, self._client.namespace, name)] = events
                 self._newest = None
+            self._parents.pop(key, None)
             if status is None:  # its events remain readable
                 self._seen.pop(key, None)
                 return None
             self._seen[key] = [Seen(each, time.monotonic()) for each in statuses or (status,)]
+            if statuses:
+                self._parents[key] = status
         return min((each.next_change_ms for each in statuses or (status,) if each.next_change_ms >= 0), default=-1)
 
     def lost(self, error: Unavailable) -> None:
@@ -139,7 +144,7 @@ class Board:
                 self._newest = tuple(heapq.nlargest(EVENTS, every, key=lambda each: (each.event.at_ms, each.event.id)))
             if self._causes is None:
                 failed_waits = {pod: ref for found in self._failed_waits.values() for pod, ref in found.items()}
-                statuses = tuple(seen.status for seen in objects)
+                statuses = (*self._parents.values(), *(seen.status for seen in objects))
                 scene = replace(self._surroundings, statuses=statuses, failed_waits=failed_waits)
                 self._causes = Diagnosis(WaitGraph(scene)).causes()
             where = settings.redis.display

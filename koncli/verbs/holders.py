@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from koncli.output.formats import message
 from konductor_core.errors import LeaseLost, NotFound, NotHolder, Unavailable, WaitTimeout, WouldBlock
 from konductor_core.settings.callers import has_ended, this
-from konductor_core.values.durations import about, rfc3339
+from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -46,9 +46,10 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
     try:
         yield {"holder": holder or app.holder, "on_progress": tell if by_process else progress}
     except (WouldBlock, WaitTimeout) as error:
-        remedies = ["wait with --wait or --timeout"] if isinstance(error, WouldBlock) else []
-        if isinstance(error, WouldBlock) and error.retry_after is not None:
-            remedies = [f"try again in {about(round(error.retry_after * 1000))}, or {remedies[0]}"]
+        from konductor_core.flows.refusals import WAIT_HINT  # slow to import
+
+        hint = (error.hint or WAIT_HINT).replace(WAIT_HINT, "wait with --wait or --timeout")
+        remedies = [hint] if isinstance(error, WouldBlock) else []
         if by_process and (standing := _present_holders(app, refs)):
             remedies += [f"hold for one command with {program}", "or name one holder with --holder"]
             error.hint = f"{standing}: {', '.join(remedies)}"

@@ -195,7 +195,9 @@ class Blockers:
             case None:
                 yield self._at("absent", closed)
             case PermitStatus() if is_paused(status):
-                yield self._at("paused", closed)
+                is_of_all_keys = status.pauses and not any(pause.key for pause in status.pauses)
+                paused = closed.ref.parent if is_of_all_keys else closed.ref
+                yield self._root("paused", graph.namespace, paused.id, closed)
             case SemaphoreStatus() if status.spec.window_ms is not None:
                 yield self._at("rate", closed)
             case PermitStatus():

@@ -183,4 +183,6 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
         return f"{sentences.named(names)} {held} {age}{cap}"
     if root.type == "unknown":  # the deadline has a line of its own
         state = state.partition("; it fails in ")[0] + sentences.lacking(graph.statuses[ref])
+    if root.name == ref.parent.id:  # a pause of all keys
+        ref = ref.parent
     return f"{ref.id}{state.removeprefix('it')}" if state.startswith("it ") else f"{ref.id}: {state}"

@@ -227,7 +227,9 @@ def _redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: in
     if status.owner != "cli":
         return _kubectl(status.namespace, "edit", "semaphores.konductor.io", status.name)
     parent = graph.statuses.get(status.ref.parent)
-    spec = parent.spec if isinstance(parent, SemaphoreStatus) else status.spec
+    if not isinstance(parent, SemaphoreStatus):
+        return ""  # a key does not know the overrides of the others
+    spec = parent.spec
     overrides = {override.key: str(override.permits) for override in spec.overrides}
     if status.key in overrides:
         overrides[status.key], permits = permits, str(spec.permits)

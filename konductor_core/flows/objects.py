@@ -65,10 +65,10 @@ def absent(keys: ObjectKeys) -> NotFound:
             f"{keys.id} does not exist in namespace {keys.namespace}",
             hint="its first use creates it, and it is forgotten after its last",
         )
-    return NotFound(
-        f"{keys.id} does not exist in namespace {keys.namespace}",
-        hint=f"create it: koncli {keys.kind.key} create {keys.name}{_CREATE.get(keys.kind.key, '')}",
-    )
+    hint = f"create it: koncli {keys.kind.key} create {keys.name}{_CREATE.get(keys.kind.key, '')}"
+    if keys.name == keys.kind.key:
+        hint = f"if you wrote {keys.name}/NAME as its name, leave out the kind; else {hint}"
+    return NotFound(f"{keys.id} does not exist in namespace {keys.namespace}", hint=hint)
 
 
 def _call(keys: ObjectKeys, verb: str, *args: str | int) -> Flow[Answer]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import (
     AlreadyDone,
@@ -25,7 +25,9 @@ from konductor_core.values.members import MEMBERS_LIMIT
 if TYPE_CHECKING:
     from konductor_core.flows.requests import AcquireRequest, Reply
 
-__all__ = ["refusal", "superseded"]
+__all__ = ["WAIT_HINT", "refusal", "superseded"]
+
+WAIT_HINT: Final = "wait with a timeout above 0"
 
 
 def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
@@ -61,10 +63,12 @@ def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
         return Denied(f"the request for {name} was cancelled")
     if reply.paused:
         held = f"{reply.paused}, {reply.waiting} waiting"
-    error = WouldBlock(f"{name} would block: {held}", hint="wait with a timeout above 0")
+    error = WouldBlock(f"{name} would block: {held}", hint=WAIT_HINT)
     if reply.retry_after_ms >= 0:
         error.retry_after = reply.retry_after_ms / 1000
         error.hint = f"try again in {durations.about(reply.retry_after_ms)}, or {error.hint}"
+    elif reply.pause:
+        error.hint = f"try again after koncli {name.replace('/', ' resume ', 1)}, or {error.hint}"
     return error
 
 
@@ -78,7 +82,7 @@ def _fixed(request: AcquireRequest, name: str) -> Denied:
         )
     if len(request.objects) == 1 and request.objects[0].kind is Kind.SEMAPHORE:
         text = f"holder {request.holder} already holds another number of permits of {name}, and that cannot change"
-        return Denied(text, hint="release it first, or use another holder")
+        return Denied(text, hint="ask for the most in the first request, or release it first")
     return Denied(f"holder {request.holder} already holds {name} in another way", hint="release it first")
 
 

@@ -34,8 +34,11 @@ def test_a_refusal_has_the_reason_and_the_time_left(bench, kind):
 
 
 def test_a_pause_without_an_end_has_no_retry_after(bench):
-    bench.semaphore().pause()
-    assert bench.ask("a").attempt().retry_after_ms == -1
+    sem = bench.semaphore()
+    sem.pause()
+    with pytest.raises(WouldBlock) as refused:
+        sem.acquire(timeout=0)
+    assert (refused.value.retry_after, "koncli semaphore resume x" in refused.value.hint) == (None, True)
 
 
 def test_holders_go_on_and_waiters_keep_their_order(bench):

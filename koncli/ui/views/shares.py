@@ -39,7 +39,8 @@ class Share(NamedTuple):
 def glance(state: State, status: Status) -> tuple[str, Share]:
     """Return the phase and the share of an object. A keyed one has only those of its keys."""
     if status.spec.keyed and not status.ref.key:
-        return "Keyed", Share(0, 0, f"{counted(state.keys[status.ref], 'key')} in use")
+        phase = "Paused" if getattr(status, "pauses", ()) else "Keyed"
+        return phase, Share(0, 0, f"{counted(state.keys[status.ref], 'key')} in use")
     return str(getattr(status, "phase", "")), share_of(status)
 
 

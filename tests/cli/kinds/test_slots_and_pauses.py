@@ -2,6 +2,8 @@
 
 import pytest
 
+from koncli.screen.board import Board
+
 
 def test_a_command_learns_its_slots(cli):
     cli("semaphore", "create", "dbs", "--slots", "db-a, db-b,db-c")
@@ -66,9 +68,31 @@ def test_a_waiter_says_why_it_waits_and_starts_at_the_resume(cli):
     assert "is paused until it is resumed (vacuum)" in cli("mutex", "pause", "table", "--reason", "vacuum").out
     waiting = cli.start("mutex", "lock", "table/orders", "--timeout", "1m")
     waiting.said("mutex/table/orders is paused until it is resumed (vacuum), position 1")
-    explained = cli("explain", "mutex/table/orders").out
-    assert "mutex/table/orders is paused until it is resumed (vacuum)" in explained.splitlines()[0]
+    cli.start("mutex", "lock", "table/items", "--timeout", "1m").said("position 1")
+    explained = cli("explain", "mutex/table").out
+    causes = [line for line in explained.splitlines() if line.startswith("Cause")]
+    assert causes == ["Cause    mutex/table is paused until it is resumed (vacuum)"]
     assert "koncli mutex resume table -n" in explained
     assert "but all of mutex/table is paused" in cli("mutex", "resume", "table/orders").out
     assert cli("mutex", "resume", "table").out == "mutex/table resumed\n"
     assert waiting.end().code == 0
+
+
+def test_the_repair_that_top_offers_keeps_the_overrides(cli):
+    cli("semaphore", "create", "x", "--permits", "1", "--keyed", "--override", "off=0", "--override", "acme=5")
+    cli.start("semaphore", "acquire", "x/off", "--timeout", "1m").said("position 1")
+    board = Board(cli.k)
+    board.follower.read_all()
+    assert "--override off=N --override acme=5" in board.picture().causes[0].remedies[0].command
+
+
+@pytest.mark.parametrize(
+    "words,remedy",
+    [
+        ("semaphore create x --permits 1 --keyed --override a=1,b=2", "repeat --override"),
+        ("pause semaphore/x", "koncli semaphore pause NAME"),
+        ("semaphore pause semaphore/x", "leave out the kind"),
+    ],
+)
+def test_a_mistake_is_answered_with_what_to_write(cli, words, remedy):
+    assert remedy in cli(*words.split()).err
