@@ -63,13 +63,13 @@ def test_the_controller_removes_its_scheduling_gate_and_changes_nothing_else(nam
 
 def test_the_controller_deletes_only_pods_that_ask_for_it(namespace: Namespace) -> None:
     namespace.apply(
-        _gated("kept", "example.org/x", **{"konductor.io/acquire-mutex": "m"}),
-        _gated("asks", "example.org/x", **{"konductor.io/acquire-mutex": "m", "konductor.io/on-lost": "delete-pod"}),
+        _gated("kept", "example.org/x", **{"konductor.io/acquire-lease": "m"}),
+        _gated("asks", "example.org/x", **{"konductor.io/acquire-lease": "m", "konductor.io/on-lost": "delete-pod"}),
+        _gated("replaceable", "example.org/x", **{"konductor.io/acquire-mutex": "m"}),
     )
     assert "denied request" in namespace(CONTROLLER, "delete", "pod/kept", check=False)
-    namespace(CONTROLLER, "delete", "pod/asks")
-    assert namespace.there("pod/kept")
-    assert not namespace.there("pod/asks")
+    namespace(CONTROLLER, "delete", "pod/asks", "pod/replaceable")
+    assert [name for name in ("kept", "asks", "replaceable") if namespace.there(f"pod/{name}")] == ["kept"]
 
 
 @pytest.mark.parametrize("kind", ["mutatingwebhookconfiguration", "validatingwebhookconfiguration"])
