@@ -55,7 +55,7 @@ def events(app: App, objects: tuple[str, ...], *, follow: bool, limit: int, time
 
 
 def _sorted(found: Iterable[Happened]) -> list[Happened]:
-    return sorted(found, key=lambda each: (each.event.at_ms, each.event.id))
+    return sorted(found, key=lambda each: each.event.order)
 
 
 class _Reader:

@@ -141,7 +141,7 @@ class Board:
                     for ref, events in self._events.items()
                     for event in events
                 )
-                self._newest = tuple(heapq.nlargest(EVENTS, every, key=lambda each: (each.event.at_ms, each.event.id)))
+                self._newest = tuple(heapq.nlargest(EVENTS, every, key=lambda each: each.event.order))
             if self._causes is None:
                 failed_waits = {pod: ref for found in self._failed_waits.values() for pod, ref in found.items()}
                 statuses = (*self._parents.values(), *(seen.status for seen in objects))

@@ -124,6 +124,11 @@ class Event(Model):
     slots: tuple[str, ...] = field(default=(), metadata=slot_names("The slots of the grant."))
 
     @property
+    def order(self) -> tuple[int, ...]:
+        """A key that sorts events by time, and those of one millisecond as they happened."""
+        return tuple(map(int, self.id.split("-")))
+
+    @property
     def until_ms(self) -> int | None:
         """The end of the lease that was granted, renewed or has expired; None for other events."""
         return self._moment() if self.token or self.type in {"expired", "lapsed"} else None

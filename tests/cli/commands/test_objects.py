@@ -12,6 +12,7 @@ import yaml
 from koncli.verbs import watch
 from konductor_core.values.identity import Kind
 from tests.cli.running import Cli
+from tests.support.history import stream_of
 
 OBJECTS = """\
 apiVersion: konductor.io/v1
@@ -150,6 +151,17 @@ def test_events_have_their_time_in_utc(both: Cli) -> None:
     assert [each["at"] for each in documents] == sorted(each["at"] for each in documents)
     assert {each["kind"] for each in documents} == {"Barrier", "Semaphore"}
     assert both("events", "semaphore/missing").code == 2
+
+
+def test_events_of_one_millisecond_keep_their_order(cli, valkey_server):
+    cli.k.mutex("m").define()
+    holders = [f"h{number}" for number in range(12)]
+    with valkey_server.client() as client:
+        for holder in holders:
+            stream = stream_of(cli.k.namespace, "mutex", "m")
+            client.xadd(stream, {"type": "queued", "holder": holder}, id="4000000000000-*")
+    assert [each["holder"] for each in cli.ok("events", "mutex/m", "-o", "json").json[1:]] == holders
+    assert [each["holder"] for each in cli.ok("top", "-o", "json").json["events"][1:]] == holders
 
 
 def test_an_expired_lease_shows_until_when_it_was_held(cli: Cli) -> None:
