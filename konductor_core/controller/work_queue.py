@@ -203,8 +203,9 @@ class WorkQueue(Generic[K]):
         return None
 
     def _begin(self, key: K, wanted: float) -> _Pace:
-        """Record that work on a key starts now, and return its pace."""
-        self._running[key] = None
+        """Record that work on a key starts now, and return its pace. If it is also due, that is for afterwards."""
+        due = self._due.pop(key, None)
+        self._running[key] = None if due is None else due[1]
         self._busy[self._group(key)] += 1
         pace = self._pace.setdefault(key, _Pace())
         in_backoff = wanted < pace.started + pace.backoff

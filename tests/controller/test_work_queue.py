@@ -271,3 +271,12 @@ async def test_routine_keys_are_done_while_others_are_always_due():
             desk.queue.add_routine(f"routine-{number}")
         await asyncio.sleep(10.5)
     assert sum(key.startswith("routine") for _, key in desk.done) == 10
+
+
+async def test_a_key_that_falls_due_during_its_routine_work_waits_for_the_end_of_that():
+    async with Desk(one_second, workers=4) as desk:
+        desk.queue.add("a", 0.5)
+        desk.queue.add_routine("a")
+        await asyncio.sleep(5)
+    first, second = (moment for moment, _ in desk.done)
+    assert second - first == pytest.approx(1, abs=0.1)
