@@ -2,7 +2,8 @@
 
 The annotation `konductor.io/guests` of a host's Secret lists who has access. Guests cannot write it, and it outlasts
 Redis and the controller. Taking a name off it ends that access; adding one grants none. The functions are told who is
-still invited, and grant nothing new to the others.
+still invited, and grant nothing new to the others. They are told first: a change of the invitations counts only once
+Redis has it. So a guest with new access is never refused, and none acquires after the search for its last lease.
 
 Guests of a deleted host keep their access for as long as its leases wait for a successor, so that they can renew.
 """
@@ -12,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.controller.datastore.redis_users import NoRights
@@ -81,6 +82,9 @@ class Guests:
         self._secrets: dict[str, Access] = {}
         self._hosts: set[str] = set()
         """The namespaces that are shared, or whose Secret lists guests."""
+        self._announced: dict[str, frozenset[str]] = {}
+        """The invited guests of each host as the functions were last told them."""
+        self._changing_access = asyncio.Lock()
         self._granted: dict[str, frozenset[str]] = {}
         """The guests of each host as the controller has last listed them."""
         self._deleted: dict[str, tuple[frozenset[str], float]] = {}
@@ -95,6 +99,15 @@ class Guests:
     def hosts_of(self, guest: str) -> frozenset[str]:
         """Return the namespaces that a guest has access to. One that is over its quota is closed to guests, too."""
         return frozenset(host for host in self._hosts if guest in self._guests_of(host) and host not in self._disabled)
+
+    @asynccontextmanager
+    async def access_of(self, guest: str) -> AsyncIterator[frozenset[str]]:
+        """Yield the hosts for a user that the block writes. No check changes users meanwhile. Raises `Unavailable`."""
+        async with self._changing_access:
+            for host in tuple(self._hosts):
+                if guest in self._invited(host) and guest not in self._guests_of(host):
+                    await self._announce(host)
+            yield self.hosts_of(guest)
 
     async def had_guests(self, host: str) -> bool:
         """Tell if a deleted namespace was shared. Raises `Unavailable`."""
@@ -112,6 +125,7 @@ class Guests:
 
     def adopt(self) -> None:
         """Take the guests in the Secrets for those that the replica before has listed."""
+        self._announced.clear()
         self._granted = {host: each.guests for host, each in self._secrets.items() if each.guests}
 
     async def run(self) -> None:
@@ -145,16 +159,25 @@ class Guests:
         """Return who is invited, and who is not any more but may still hold something."""
         listed = self._secrets[host].guests if host in self._secrets else frozenset()
         former = self._deleted[host][0] if host in self._deleted else frozenset()
-        return self._invited(host) | former | (listed & self._granted.get(host, frozenset()))
+        return self._announced.get(host, frozenset()) | former | (listed & self._granted.get(host, frozenset()))
+
+    async def _announce(self, host: str) -> None:
+        """Tell the functions who is invited."""
+        invited = self._invited(host)
+        await self._store.run(guests.note_guests(host, invited))
+        self._announced[host] = invited
 
     async def _check(self) -> bool:
         """Bring Redis and the Secrets in line with the invitations. Return False while former guests have access."""
         self._deleted = {host: entry for host, entry in self._deleted.items() if time.monotonic() < entry[1]}
         self._hosts &= self._view.namespaces.items.keys() | self._deleted.keys()
         hosts = sorted(self._hosts)
-        for host in hosts:
-            await self._store.run(guests.note_guests(host, self._invited(host)))
-        await self._grant()
+        async with self._changing_access:
+            for host in self._announced.keys() - self._hosts:
+                del self._announced[host]
+            for host in hosts:
+                await self._announce(host)
+            await self._grant()
         await self._note_hosts()
         for host in hosts:
             async with self._faults.contained(host, "cannot record its guests"):
@@ -183,7 +206,7 @@ class Guests:
         """List in a host's Secret who is invited or still holds something."""
         if (secret := self._secrets.get(host)) is None:
             return
-        wanted = self._invited(host)
+        wanted = self._announced[host]
         if leaving := self._guests_of(host) - wanted:
             wanted |= await self._holding(host, leaving)
         if self._granted.get(host, frozenset()) != wanted:

@@ -371,8 +371,10 @@ class ConnectionSecrets:
             log.debug("cannot check the Redis users: %s", error)
 
     async def _create_user(self, namespace: str, login: _Login) -> None:
-        keep_former, hosts = login.former_until_ms > 0, self._guests.hosts_of(namespace)
-        await self._users.create(namespace, login.password, keep_former=keep_former, scripts=login.scripts, hosts=hosts)
+        async with self._guests.access_of(namespace) as hosts:
+            await self._users.create(
+                namespace, login.password, keep_former=login.former_until_ms > 0, scripts=login.scripts, hosts=hosts
+            )
 
     async def _report(self, namespace: str, reason: str, message: str, uid: str = "") -> None:
         if self._reported.get(namespace) != message:

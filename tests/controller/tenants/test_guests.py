@@ -4,6 +4,8 @@ import pytest
 import redis
 
 from konductor_core import Konductor, NotShared, WouldBlock
+from konductor_core.controller.datastore.redis_users import RedisUsers
+from konductor_core.controller.datastore.store import Store
 from konductor_core.flows import guests
 from konductor_core.storage import acl
 from konductor_core.storage.keys import ObjectKeys
@@ -76,6 +78,36 @@ async def test_redis_refuses_a_namespace_until_it_is_invited(guarded):
             await share(stage, "team-b,etl")
             await eventually(lambda: reaches(url), "it has access")
             assert k.semaphore("s").acquire(holder="@etl/p", timeout=0).token
+
+
+async def test_an_invitation_during_a_check_gives_no_access_before_the_functions_know_it(guarded, monkeypatch):
+    async def invite_meanwhile(store, flow):
+        result = await run(store, flow)
+        if getattr(flow, "__name__", "") == "note_guests" and not invitations:
+            invitations.append(await share(stage, "team-b,etl"))
+            await eventually(lambda: controller.view.invites("warehouse", "etl"), "the controller sees the invitation")
+        return result
+
+    async def acquire_at_once(users, namespace, hosts):
+        await grant(users, namespace, hosts)
+        if reaches(url):
+            with Konductor(url, namespace="warehouse") as k:
+                try:
+                    outcomes.append(k.semaphore("s").acquire(holder="@etl/p", timeout=0).holder)
+                except NotShared as error:
+                    outcomes.append(error)
+
+    run, grant, invitations, outcomes = Store.run, RedisUsers.set_hosts, [], []
+    async with Stage(guarded.url) as stage, stage.controller() as controller:
+        await warehouse(stage, "team-b")
+        await label(stage, "etl")
+        url = await connected(stage)
+        await until_shown(stage)
+        monkeypatch.setattr(Store, "run", invite_meanwhile)
+        monkeypatch.setattr(RedisUsers, "set_hosts", acquire_at_once)
+        await share(stage, "team-b,team-c")
+        await eventually(lambda: outcomes, "it has access")
+    assert outcomes[0] == "@etl/p"
 
 
 @pytest.mark.parametrize("key", [None, "orders"])
