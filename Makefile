@@ -7,7 +7,10 @@ SHELL := /bin/sh
 unexport PYTHONDONTWRITEBYTECODE
 # How often `make faults` runs the fault suite, each time with another seed.
 RUNS ?= 1
-.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest test-hiredis faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
+# The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
+SEEDS ?= 1
+WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
+.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -69,6 +72,12 @@ test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-
 test-hiredis: $(VENV)/.all ## run the quick tests of connections with hiredis, which redis-py uses if it is installed
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/hiredis hiredis
 	PYTHONPATH=$(abspath $(VENV))/hiredis $(PYTEST) --tier quick -m connections $(PYTEST_ARGS)
+
+test-jitter: $(VENV)/.all ## run the tests of controller and webhook with random delays of their calls; SEEDS='1 2 3'
+	@for seed in $(SEEDS); do \
+	  echo "delays of seed $$seed"; \
+	  $(PYTEST) --jitter $$seed tests/controller tests/webhook $(addprefix --ignore ,$(WITHOUT_CALLS)) $(PYTEST_ARGS) || exit 1; \
+	done
 
 coverage: $(VENV)/.all ## measure the branches that `make test` and `make test-all` cover, in all of their processes
 	$(BIN)/python -m tools.branches $(PYTEST) $(PYTEST_ARGS)

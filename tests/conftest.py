@@ -21,6 +21,7 @@ import gc
 import inspect
 import os
 import signal
+import sys
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
@@ -29,6 +30,7 @@ from typing import TYPE_CHECKING, Protocol, cast
 import fakeredis
 import hypothesis
 import pytest
+from hypothesis.internal.conjecture import engine
 
 from konductor_core.flows import latches
 from konductor_core.values import durations
@@ -46,6 +48,9 @@ if TYPE_CHECKING:
 # How long an example takes says more about the machine than about the code.
 hypothesis.settings.register_profile("konductor", deadline=None, print_blob=True, derandomize=True)
 hypothesis.settings.load_profile("konductor")
+if os.environ.get("HYPOTHESIS_PROFILE") != "deep":
+    # A failing test reports within a minute, with the smallest example so far. Hypothesis would shrink for five.
+    engine.MAX_SHRINKING_SECONDS = 20
 
 
 collect_ignore = ["e2e", "faults", "images"]
@@ -54,6 +59,7 @@ collect_ignore = ["e2e", "faults", "images"]
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--tier", choices=tiers.TIERS, help="run one tier of the suite instead of both")
+    parser.addoption("--jitter", metavar="SEED", help="delay the calls of controllers and webhooks by random times")
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -67,6 +73,23 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 @pytest.fixture(scope="session", autouse=True)
 def _bare_machine(pytestconfig: pytest.Config) -> None:
     needs.is_quick_tier = pytestconfig.getoption("tier") == "quick"
+
+
+@pytest.fixture(autouse=True)
+def _jitter(request: pytest.FixtureRequest) -> Iterator[None]:
+    if (seed := request.config.getoption("jitter")) is None:
+        yield
+        return
+    from tests.controller import program
+    from tests.controller.emulation.api import Api
+    from tests.support.jitter import Jitter
+
+    jitter = Jitter(f"{seed} {request.node.nodeid}")
+    with pytest.MonkeyPatch.context() as patch:
+        jitter.delay_calls(patch)
+        jitter.delay_watches(patch, Api)
+        patch.setattr(program, "COMMAND", (sys.executable, "-m", Jitter.__module__, jitter.seed))
+        yield
 
 
 def pytest_configure() -> None:
@@ -124,6 +147,8 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int | None:
     Single files and tests run without workers, which would have to start first.
     """
     per_core = 3 if config.getoption("tier") == "quick" else 2  # browsers and races bring processes of their own
+    if config.getoption("jitter") is not None:
+        per_core = 4
     return 0 if all(".py" in each for each in config.args) else per_core * (os.cpu_count() or 1)
 
 

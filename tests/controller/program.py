@@ -21,13 +21,15 @@ if TYPE_CHECKING:
 __all__ = ["PROGRAM", "Process", "cpu_seconds", "process", "resident_mb", "running"]
 
 PROGRAM: Final = str(Path(sys.executable).parent / "konductor-controller")
+COMMAND: Sequence[str] = (PROGRAM,)
+"""What starts a controller, unless a test names a `program`. `--jitter` replaces it."""
 
 
 class Process:
     """A running controller. `arguments` are additional options, and `program` is the command that takes them."""
 
     def __init__(
-        self, kubeconfig: str, redis_url: str, directory: Path, *arguments: str, program: Sequence[str] = (PROGRAM,)
+        self, kubeconfig: str, redis_url: str, directory: Path, *arguments: str, program: Sequence[str] = ()
     ) -> None:
         self.port = free_port()
         self.log = directory / "log"
@@ -35,7 +37,7 @@ class Process:
         clean = {name: value for name, value in os.environ.items() if not name.startswith("KONDUCTOR_")}
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(
-                [*program, *options, "--listen", f"127.0.0.1:{self.port}", *arguments],
+                [*(program or COMMAND), *options, "--listen", f"127.0.0.1:{self.port}", *arguments],
                 stderr=log,
                 stdout=log,
                 env=clean,
