@@ -1,0 +1,123 @@
+"""`Replace` deletes the very pod that holds the mutex, and only if the pod and the resource have both asked for it."""
+
+import pytest
+
+from konductor_core.controller.pods.superseded_pods import SupersededPods
+from konductor_core.pods.annotations import STOPPED
+from tests.controller.rules.world import DELETING, pod_key, ref
+
+pytestmark = pytest.mark.skipping_loop
+
+
+def superseded(world, name="mutex/m", holder="old", **terms):
+    """Let `old` hold a mutex that `new` asks for, and return the running part."""
+    parent = name.removesuffix("/k")
+    world.handle(parent).define(on_conflict="Replace", keyed=parent != name)
+    world.add_resource(parent, {"onConflict": "Replace"})
+    world.hold(name, holder, **terms)
+    return world.start(SupersededPods(world.view, world.api, world.notices))
+
+
+async def replace(world, part, name="mutex/m"):
+    await world.wait(1)
+    world.queue(name, "new")
+    await world.show(part, name)
+
+
+@pytest.mark.parametrize("name", ["m", "m/k"])
+async def test_the_holder_is_told_marked_and_deleted(world, name):
+    world.add_pod("old", acquire_mutex=name)
+    part = superseded(world, f"mutex/{name}")
+    await world.show(part, f"mutex/{name}")
+    assert world.deleted() == []
+    await replace(world, part, f"mutex/{name}")
+    assert world.deleted() == ["uid-old"]
+    assert world.pod("old")["metadata"]["annotations"][STOPPED] == "Superseded"
+    message = f"is superseded at mutex/{name} by new, and being deleted"
+    assert world.notices == [(pod_key("old"), "uid-old", "Superseded", message)]
+
+
+async def test_a_guest_is_deleted_in_its_own_namespace(world):
+    world.add_pod("team-b:old", acquire_mutex="m", acquire_namespace="warehouse")
+    world.add_pod("warehouse:old", uid="uid-namesake", acquire_mutex="m")
+    await replace(world, superseded(world, "warehouse:mutex/m", "@team-b/old", pod="old"), "warehouse:mutex/m")
+    assert world.deleted() == ["uid-old"]
+    assert world.notices[0].message.startswith(f"is superseded at {ref('warehouse:mutex/m').relative_to('team-b')} ")
+
+
+async def test_each_pod_of_a_shared_lease_is_deleted(world):
+    for name in ("a", "b"):
+        world.add_pod(name, acquire_mutex="m")
+    part = superseded(world, holder="both", pod="a")
+    world.hold("mutex/m", "both", pod="b")
+    await replace(world, part)
+    assert world.deleted() == ["uid-a", "uid-b"]
+
+
+@pytest.mark.parametrize("watched", [True, False], ids=["seen", "not seen yet"])
+async def test_a_later_pod_of_the_same_name_is_neither_marked_nor_deleted(world, watched):
+    world.add_pod("old", acquire_mutex="m")
+    part = superseded(world)
+    world.add_pod("old", uid="uid-later", acquire_mutex="m", watched=watched)
+    await replace(world, part)
+    assert world.deleted() == []
+    assert STOPPED not in world.pod("old")["metadata"]["annotations"]
+    assert "uid-later" not in [notice.uid for notice in world.notices]
+    assert world.retries() == []
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"status": {"phase": "Succeeded"}},
+        DELETING,
+        {"metadata": {"annotations": {"konductor.io/acquire-mutex": None}}},
+        {"metadata": {"annotations": {"konductor.io/acquire-mutex": "other"}}},
+        {"metadata": {"annotations": {"konductor.io/ttl": "soon"}}},
+    ],
+    ids=["ended", "terminating", "locks by itself", "names another mutex", "invalid annotations"],
+)
+async def test_a_pod_that_has_ended_or_has_not_asked_for_the_mutex_is_left_alone(world, change):
+    world.add_pod("old", change, acquire_mutex="m")
+    await replace(world, superseded(world))
+    assert (world.api.calls, world.notices) == ([], [])
+
+
+@pytest.mark.parametrize("spec", [None, {"onConflict": "Queue"}])
+async def test_replace_in_redis_alone_deletes_nothing(world, spec):
+    world.add_pod("old", acquire_mutex="m")
+    part = superseded(world)
+    world.view.resources.put(ref("mutex/m"), None)
+    if spec:
+        world.add_resource("mutex/m", spec)
+    await replace(world, part)
+    assert world.api.calls == []
+
+
+@pytest.mark.parametrize("uid", ["", "uid-old"], ids=["outside pods", "gone"])
+async def test_a_holder_without_a_pod_costs_no_call(world, uid):
+    part = superseded(world, uid=uid)
+    await replace(world, part)
+    part.note(ref("mutex/m"), None)
+    await world.wait()
+    assert world.api.calls == []
+
+
+async def test_a_pod_that_vanishes_meanwhile_is_no_failure(world):
+    world.add_pod("old", acquire_mutex="m")
+    part = superseded(world)
+    world.remove_pod("old", watched=False)
+    await replace(world, part)
+    assert (world.api.calls, world.retries()) == (["patch Pod", "delete Pod"], [])
+
+
+async def test_the_deletion_is_repeated_after_an_outage_with_one_event(world):
+    world.add_pod("old", acquire_mutex="m")
+    part = superseded(world)
+    world.api.is_down = True
+    await replace(world, part)
+    world.queue("mutex/m", "newer")
+    await world.show(part, "mutex/m")
+    world.api.is_down = False
+    await world.wait(1)
+    assert (world.deleted(), len(world.notices)) == (["uid-old"], 1)

@@ -1,0 +1,298 @@
+"""What one part of the controller needs: fakeredis, an API in memory, and a clock that skips.
+
+world.add_pod("p", acquire_mutex="m")   a pod, with annotations; its uid is `uid-p`
+world.hold("mutex/m", "p")              a lease of that pod
+world.start(part)                       runs the part until the test ends
+await world.show(part, "mutex/m")       gives it a snapshot, as the reconciler does
+await world.wait(60)                    lets a minute pass, for Redis too
+
+The test decides what the part has seen: with `watched=False`, a change does not reach the view.
+Tests need the marker `skipping_loop`.
+"""
+
+import asyncio
+import itertools
+import time
+from contextlib import suppress
+from functools import reduce
+from typing import NamedTuple
+from unittest.mock import Mock
+
+import fakeredis
+
+from konductor_core import Konductor
+from konductor_core.controller.datastore.store import Store, keys_of
+from konductor_core.controller.observability.faults import Faults
+from konductor_core.controller.watches.access import RULES
+from konductor_core.controller.watches.nodes import UnreadyNodes
+from konductor_core.controller.watches.view import Namespace, Pod, Resource, View
+from konductor_core.errors import Unavailable
+from konductor_core.flows import permits, upkeep
+from konductor_core.kube_client import ApiUnavailable, Conflict, KubernetesClient, Missing
+from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, KEEPER
+from konductor_core.values.durations import HOUR, rfc3339
+from konductor_core.values.guests import SHARED_WITH
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.process import Owner
+
+START = 1_800_000_000
+"""The time of Redis when a test begins, in seconds."""
+MOMENT = 0.001
+RUNS = {"running": {}}
+DELETING = {"metadata": {"deletionTimestamp": rfc3339(START * 1000)}}
+
+
+def ref(name):
+    """Return the object `mutex/m` of the namespace `etl`, or `warehouse:mutex/m` of another."""
+    namespace, _, name = name.rpartition(":")
+    return ObjectRef.parse(name, namespace or "etl")
+
+
+def pod_key(name):
+    """Return the key of the pod `p` of the namespace `etl`, or `team-b:p` of another."""
+    namespace, _, name = name.rpartition(":")
+    return ObjectRef("Pod", namespace or "etl", name)
+
+
+def containers(*, keeper=RUNS, app=RUNS):
+    """Return the patch that gives the keeper and the app of a pod these states."""
+    return {
+        "status": {
+            "initContainerStatuses": [{"name": KEEPER, "state": keeper}],
+            "containerStatuses": [{"name": "app", "state": app}],
+        }
+    }
+
+
+def merged(document, patch):
+    """Return a document after a JSON merge patch."""
+    if not isinstance(patch, dict):
+        return patch
+    changed = {name: merged((document or {}).get(name), value) for name, value in patch.items()}
+    return {name: value for name, value in {**(document or {}), **changed}.items() if value is not None}
+
+
+class Notice(NamedTuple):
+    about: ObjectRef
+    uid: str
+    reason: str
+    message: str
+
+
+class Notices(list):
+    """The Events. As in a cluster, those with one identity are one."""
+
+    def __init__(self):
+        self._identities = set()
+        self.calls = 0
+
+    async def tell(self, about, uid, reason, message, *, identity=""):
+        self.calls += 1
+        if (identity := (uid, reason, identity or message)) not in self._identities:
+            self._identities.add(identity)
+            self.append(Notice(about, uid, reason, message))
+
+
+class MemoryStore(Store):
+    """`flows` counts the flows that were run. `before_flow` is called with each."""
+
+    def __init__(self, k):
+        self.system = "konductor-system"
+        self.is_down = False
+        self.flows = 0
+        self.before_flow = lambda _: None
+        self._k = k
+
+    async def run(self, flow):
+        await asyncio.sleep(0)
+        self.flows += 1
+        self.before_flow(flow)
+        if self.is_down:
+            raise Unavailable("Redis is away")
+        return self._k.driver.run(flow)
+
+
+class MemoryApi(KubernetesClient):
+    """Checks the controller's rights, uids and versions. A deleted pod stays, as in its grace period.
+
+    `calls` has verb and kind of each call. `before_call` is called with the verb, and may change the objects. Unless
+    it `has_watch`, the view does not learn of the controller's own writes.
+    """
+
+    def __init__(self, view):
+        self._agent, self._granted = "controller", RULES
+        self._view = view
+        self._versions = itertools.count(1)
+        self.objects = {}
+        self.calls = []
+        self.is_down = False
+        self.has_watch = True
+        self.delay = 0.0
+        self.before_call = lambda _: None
+
+    def put(self, key, body, *, watched=True):
+        if body is None:
+            del self.objects[key]
+        else:
+            body = self.objects[key] = merged(body, {"metadata": {"resourceVersion": str(next(self._versions))}})
+        if watched and key.kind == "Pod":
+            self._view.pods.put(key, body and Pod.of(body))
+
+    async def _call(self, verb, kind, namespace="", name="", *, part="", body=None, query=None, within=None):  # noqa: ARG002
+        self._granted_rule(verb, kind, part)
+        self.calls.append(f"{verb} {kind}")
+        await asyncio.sleep(self.delay)
+        self.before_call(verb)
+        if self.is_down:
+            raise ApiUnavailable("the API is away")
+        if verb == "list":
+            return {"items": self._listed(kind, namespace, query.get("fieldSelector", ""))}
+        key = ObjectRef(kind, namespace, name)
+        if key not in self.objects:
+            raise Missing(f"{key} not found", 404)
+        if verb != "get":
+            self._write(verb, key, body, part)
+        return self.objects[key]
+
+    def _listed(self, kind, namespace, selector):
+        fields = [term.split("=") for term in selector.split(",") if term]
+        return [
+            body
+            for key, body in self.objects.items()
+            if key.kind == kind
+            and namespace in {"", key.namespace}
+            and all(reduce(dict.get, path.split("."), body) == value for path, value in fields)
+        ]
+
+    def _write(self, verb, key, body, part):
+        present = self.objects[key]
+        expected = body.get("preconditions") or body.get("metadata") or {}
+        for field in ("uid", "resourceVersion"):
+            if expected.get(field) not in {None, present["metadata"][field]}:
+                raise Conflict(f"the {field} of {key} is another", 409)
+        assert ("status" in body) == (part == "status")
+        self.put(key, merged(present, DELETING if verb == "delete" else body), watched=self.has_watch)
+
+
+class World:
+    """The namespace `etl` is in use, and so is `warehouse`, which is shared with `etl` and `team-b`."""
+
+    def __init__(self, monkeypatch, caplog):
+        self._caplog = caplog
+        self._tasks = []
+        self._now = 0.0
+        monkeypatch.setattr(time, "time", lambda: START + self.now)
+        self.redis = fakeredis.FakeRedis(server=fakeredis.FakeServer(server_type="redis"), decode_responses=True)
+        self.k = Konductor(self.redis, namespace="etl", holder="tester")
+        self.view = View()
+        self.api = MemoryApi(self.view)
+        self.store = MemoryStore(self.k)
+        self.notices = Notices()
+        self.faults = Faults(self.notices, Mock())
+        self.nodes = UnreadyNodes(self.api)
+        self.add_namespace("etl")
+        self.add_namespace("warehouse", "etl,team-b")
+
+    @property
+    def now(self):
+        """Seconds since the test has begun."""
+        with suppress(RuntimeError):  # outside the test's event loop, time stands still
+            self._now = asyncio.get_running_loop().time()
+        return self._now
+
+    # ---- the cluster
+
+    def add_namespace(self, name, guests="", *, enabled="true"):
+        metadata = {"name": name, "labels": {ENABLED_LABEL: enabled}, "annotations": {SHARED_WITH: guests}}
+        self.view.namespaces.put(name, Namespace.of({"metadata": metadata}))
+        self.k.driver.run(upkeep.mark(self.store.system, name))
+
+    def add_resource(self, name, spec, status=None):
+        key = ref(name)
+        metadata = {"name": key.name, "namespace": key.namespace, "uid": "uid-resource"}
+        body = {"metadata": metadata, "spec": spec, "status": status}
+        self.view.resources.put(key, Resource.of(Kind(key.kind), body))
+
+    def add_pod(self, name, *patches, uid="", phase="Running", watched=True, **annotations):
+        """Create a pod, or replace the one of that name."""
+        key = pod_key(name)
+        metadata = {
+            "name": key.name,
+            "namespace": key.namespace,
+            "uid": uid or f"uid-{key.name}",
+            "creationTimestamp": rfc3339(int(START + self.now) * 1000),
+            "labels": {COORDINATED_LABEL: "true"},
+            "annotations": {f"konductor.io/{word.replace('_', '-')}": text for word, text in annotations.items()},
+        }
+        body = {"metadata": metadata, "spec": {"restartPolicy": "Never"}, "status": {"phase": phase}}
+        self.api.put(key, reduce(merged, patches, body), watched=watched)
+
+    def change_pod(self, name, patch, *, watched=True):
+        self.api.put(pod_key(name), merged(self.pod(name), patch), watched=watched)
+
+    def end_pod(self, name, *, watched=True):
+        self.change_pod(name, {"status": {"phase": "Failed"}}, watched=watched)
+
+    def remove_pod(self, name, *, watched=True):
+        self.api.put(pod_key(name), None, watched=watched)
+
+    def pod(self, name):
+        return self.api.objects[pod_key(name)]
+
+    def deleted(self):
+        """Return the uids of the pods that are being deleted."""
+        metadata = [body["metadata"] for key, body in self.api.objects.items() if key.kind == "Pod"]
+        return [each["uid"] for each in metadata if "deletionTimestamp" in each]
+
+    # ---- Redis
+
+    def handle(self, name):
+        key = ref(name)
+        return getattr(self.k.in_namespace(key.namespace), key.kind.lower())(key.name, key=key.key or None)
+
+    def request(self, names, holder, *, pod=None, uid=None, ttl_ms=HOUR, **terms):
+        """Return a request for one permit of each object, by default from the pod with the holder's name."""
+        pod = holder if pod is None else pod
+        owner = Owner(pod, f"uid-{pod}" if uid is None else uid, "")
+        keys = tuple(keys_of(ref(name)) for name in names.split())
+        return permits.AcquireRequest(keys, (1,) * len(keys), holder, ttl_ms=ttl_ms, owner=owner, **terms)
+
+    def hold(self, names, holder, **terms):
+        """Acquire, and return the first lease."""
+        return self.k.driver.run(permits.acquire(self.request(names, holder, **terms), 0))[0]
+
+    def queue(self, names, holder, **terms):
+        self.k.driver.call(self.request(names, holder, **terms).call("wait"))
+
+    def holders(self, name):
+        return sorted(lease.holder for lease in self.handle(name).status().holders)
+
+    def waiters(self, name):
+        return [waiter.holder for waiter in self.handle(name).status().waiters]
+
+    # ---- the part
+
+    def start(self, part):
+        self._tasks.append(asyncio.create_task(part.run()))
+        return part
+
+    async def stop(self):
+        """End all parts, as the loss of the leader's lease does."""
+        tasks, self._tasks = self._tasks, []
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+
+    async def show(self, part, name, **limits):
+        part.note(ref(name), await self.store.read(ref(name), **limits))
+        await self.wait()
+
+    async def wait(self, seconds=MOMENT):
+        """Let time pass. No part may end or raise an unexpected exception meanwhile."""
+        await asyncio.sleep(seconds)
+        assert not [task for task in self._tasks if task.done()]
+        assert not [record.getMessage() for record in self._caplog.records if record.exc_info]
+
+    def retries(self):
+        """Return what the work queues have logged about failures."""
+        return [record.getMessage() for record in self._caplog.records if record.name.endswith("work_queue")]
