@@ -203,20 +203,22 @@ class Reconciler:
 
     async def _patch(self, resource: Resource, patch: Mapping[str, Any], part: str = "") -> Resource | None:
         """Patch a resource and return it, or None if it was deleted or has changed. The view gets the present state."""
+        earlier = self._view.resource(resource.key)
         try:
             body = await self._api.patch(resource.key, patch, version=resource.version, part=part)
         except (Missing, Conflict):
             await self._fetch(resource.key)
             return None
         patched = Resource.of(resource.kind, body)
-        self._view.resources.put(resource.key, patched, silently=True)
+        self._view.resources.put_reply(resource.key, patched, earlier=earlier, silently=True)
         return patched
 
     async def _fetch(self, key: ObjectRef) -> Resource | None:
         """Read a resource from the API into the view."""
+        earlier = self._view.resource(key)
         body = await self._api.get(key)
         found = None if body is None else Resource.of(Kind(key.kind), body)
-        self._view.resources.put(key, found)
+        self._view.resources.put_reply(key, found, earlier=earlier)
         return found
 
     # ------------------------------------------------------------------------------------------------- mirrors
@@ -304,7 +306,7 @@ class Reconciler:
                 raise
             return None
         mirror = Resource.of(Kind(key.kind), body)
-        self._view.resources.put(key, mirror)
+        self._view.resources.put_reply(key, mirror, earlier=None)
         await self._record_mirror(key, mirror.uid)
         log.info("%s: mirror created", key)
         return mirror

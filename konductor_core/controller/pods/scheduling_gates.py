@@ -196,7 +196,7 @@ class SchedulingGates:
         status = {"phase": "Failed", "conditions": [condition], **why}
         with suppress(Missing):
             body = await self._api.patch(key, {"status": status}, version=found.version, part="status")
-            self._view.pods.put(key, Pod.of(body))
+            self._view.pods.put_reply(key, Pod.of(body), earlier=found)
 
     async def _remove_gate(self, key: ObjectRef, pod: _WaitingPod) -> None:
         """Remove Konductor's scheduling gate, unless the pod was replaced or has none."""
@@ -210,10 +210,10 @@ class SchedulingGates:
             return
         except Conflict:  # the pod has changed since the view saw it
             present = await self._api.get(key)
-            self._view.pods.put(key, None if present is None else Pod.of(present))
+            self._view.pods.put_reply(key, None if present is None else Pod.of(present), earlier=found)
             self._queue.add(key)
             return
-        self._view.pods.put(key, Pod.of(body))
+        self._view.pods.put_reply(key, Pod.of(body), earlier=found)
         waited_ms = await self._store.now_ms(key.namespace) - pod.since_ms
         self._waited.observe(max(0, waited_ms) / SECOND)
         ended = ", ".join(each.id for each in (*pod.wanted.waits, *pod.wanted.acquires))

@@ -303,6 +303,14 @@ class Table(Generic[K, V]):
             for listener in self.listeners:
                 listener(key, before, value)
 
+    def put_reply(self, key: K, value: V | None, *, earlier: V | None, silently: bool = False) -> None:
+        """Store what the API has answered. `earlier` is the item from before the request.
+
+        A watch can overtake a reply. An item that has changed since the request stays: no later event would repair it.
+        """
+        if self.items.get(key) is earlier:
+            self.put(key, value, silently=silently)
+
     def replace(self, earlier: Mapping[K, V], listed: Mapping[K, V]) -> int:
         """Apply a complete list and return the number of changes.
 

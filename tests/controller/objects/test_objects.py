@@ -160,6 +160,21 @@ async def test_a_spec_that_only_the_controller_refuses_does_not_change_the_state
         assert stage.api.condition(B, "b", "Ready")["status"] == "True"
 
 
+async def test_a_late_reply_to_a_status_patch_does_not_hide_a_newer_spec(any_server, monkeypatch):
+    async def answer_late(key, *arguments, **options):
+        reply = await patch(key, *arguments, **options)
+        if reply["spec"]["expected"] == 1:
+            await stage.api.apply(B, "b", {"expected": 2})
+            await eventually(lambda: controller.view.resource(key).generation == 2, "the watch shows the new spec")
+        return reply
+
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
+        patch = controller.api.patch
+        monkeypatch.setattr(controller.api, "patch", answer_late)
+        await stage.api.apply(B, "b", {"expected": 1})
+        await stage.shown("b", observedGeneration=2, progress="0/2")
+
+
 async def test_an_invalid_spec_creates_no_object(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(B, "b", {"expected": 2, "timeout": "soon"})
