@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from konductor_core.work.attempts import ArrivalTarget, Attempt
     from konductor_core.work.jobs import Job
 
-__all__ = ["Roster", "Times", "roster"]
+__all__ = ["Roster", "Times", "roster", "work_of"]
 
 
 class Times(NamedTuple):
@@ -69,7 +69,7 @@ def _merged(parts: Sequence[Roster]) -> Roster:
     whole = Roster()
 
     def stands(entry: Entry) -> bool:
-        repeat = whole.repeats.get(_work_of(entry))
+        repeat = whole.repeats.get(work_of(entry))
         return repeat is None or repeat.created_ms < entry.pod.ended_ms
 
     done_later: set[str] = set()
@@ -78,7 +78,7 @@ def _merged(parts: Sequence[Roster]) -> Roster:
         part.by_status = {uid: list(filter(stands, stand_ins)) for uid, stand_ins in part.by_status.items()}
         for work in part.repeats.keys() - done_later:
             whole.repeats.setdefault(work, part.repeats[work])
-        done_later.update(map(_work_of, chain(part.done, *part.by_status.values())))
+        done_later.update(map(work_of, chain(part.done, *part.by_status.values())))
     at_work = {work: each for part in parts for work, each in part.expected.items() if each.is_at_work}
     for part in parts:
         whole.done += (each for each in part.done if each.pod.phase != "Failed" or each.participant.id not in at_work)
@@ -90,7 +90,8 @@ def _merged(parts: Sequence[Roster]) -> Roster:
     return whole
 
 
-def _work_of(entry: Entry) -> str:
+def work_of(entry: Entry) -> str:
+    """Return the ID under which attempts do the same work."""
     return entry.participant.pool or entry.participant.id
 
 

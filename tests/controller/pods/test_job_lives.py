@@ -1,5 +1,6 @@
 """Over any lives of Jobs, a barrier is open exactly when enough distinct participants have succeeded."""
 
+import asyncio
 import os
 import random
 
@@ -96,3 +97,35 @@ async def test_a_barrier_is_open_exactly_when_enough_distinct_participants_have_
             await eventually(night.is_exact, f"exactly {sorted(night.done)} count")
             is_open = (await night.counts())[0].phase == "Open"
             assert len(night.ever) >= quorum if is_open else len(night.done) < quorum
+
+
+@pytest.mark.parametrize("name", ["single", extended("pool")])
+async def test_an_arrival_that_is_written_after_its_job_was_created_again_is_withdrawn(any_server, monkeypatch, name):
+    async def arrive_late(flow):
+        if flow.__name__ == "arrive_once":
+            is_arriving.set()
+            await is_repeated.wait()
+        return await run(flow)
+
+    async def has_second_passed():
+        return await controller.store.now_ms() > repeated_ms + 1_000
+
+    async def is_withdrawn():
+        return "withdrawn" in [event.type for event in await barrier.events()] and not (await barrier.status()).arrived
+
+    is_arriving, is_repeated = asyncio.Event(), asyncio.Event()
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
+        barrier, run, (size, _) = stage.konductor.barrier("b"), controller.store.run, SHAPES[name]
+        monkeypatch.setattr(controller.store, "run", arrive_late)
+        await stage.api.apply(Kind.BARRIER, "b", {"expected": TOTAL})
+        await stage.shown("b", phase="Waiting")
+        first = await Job(stage, name, size, arrive_barrier="b").create()
+        for slot in range(size):
+            await first.succeed(slot)
+        await is_arriving.wait()
+        await first.delete()
+        await Job(stage, name, size, arrive_barrier="b").create()
+        repeated_ms = await controller.store.now_ms()
+        await eventually(has_second_passed, "the arrival is later than the second of the Job's creation")
+        is_repeated.set()
+        await eventually(is_withdrawn, "the work is being done again")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
+from math import inf
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
@@ -21,7 +22,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.participants import Participant
 from konductor_core.work import tombstones
 from konductor_core.work.outcomes import replaceable_until
-from konductor_core.work.roster import Times, roster
+from konductor_core.work.roster import Times, roster, work_of
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
@@ -76,6 +77,8 @@ class Arrivals:
         self._withdrawn: defaultdict[str, set[str]] = defaultdict(set)
         """The objects at which a stopped pod has lost its own arrival. It gets that back if its Job counts it."""
         self._repeats: dict[ObjectRef, set[upkeep.Repeat]] = {}
+        self._arrived_work: defaultdict[ObjectRef, dict[str, int]] = defaultdict(dict)
+        """When the work ended for which this replica has arrived at each object, in ms since 1970."""
         self._by_status: defaultdict[ObjectRef, set[str]] = defaultdict(set)
         """The attempts that each object has been told of, and the Jobs whose status it has."""
         ledger.pods.listeners.append(self._pod_changed)
@@ -100,7 +103,7 @@ class Arrivals:
                         log.debug("cannot delete tombstones: %s", error)
         finally:
             ledger.changed, ledger.is_reported = lambda _: None, None
-            for told in (self._settled, self._withdrawn, self._repeats, self._by_status):
+            for told in (self._settled, self._withdrawn, self._repeats, self._arrived_work, self._by_status):
                 told.clear()
 
     async def _report_crowded(self) -> None:
@@ -146,6 +149,7 @@ class Arrivals:
 
     def _forget(self, place: ObjectRef) -> None:
         self._repeats.pop(place, None)
+        self._arrived_work.pop(place, None)
         self._by_status.pop(place, None)
 
     def _add(self, place: ObjectRef) -> None:
@@ -237,7 +241,7 @@ class Arrivals:
     async def _withdraw(self, place: ObjectRef, found: Roster) -> None:
         """Take back the arrivals that no longer stand. This comes first: an arrival may open the object."""
         keys, repeats = keys_of(place), set(found.repeats.values())
-        await self._store.run(upkeep.withdraw_repeated(keys, sorted(repeats - self._repeats.get(place, set()))))
+        await self._withdraw_repeated(place, sorted(repeats - self._repeats.get(place, set())))
         self._repeats[place] = repeats
         for pod, target, participant in found.left if place.kind == Kind.BARRIER else ():
             if (mark := f"left {target.object}") in self._settled[pod.uid]:
@@ -248,6 +252,21 @@ class Arrivals:
                 self._withdrawn[pod.uid].add(target.object)
             if pod.is_over:  # else its container may still arrive
                 self._settled[pod.uid].add(mark)
+
+    async def _withdraw_repeated(self, place: ObjectRef, repeats: list[upkeep.Repeat]) -> None:
+        """Take back the arrivals of earlier attempts.
+
+        Redis keeps arrivals that are later than the new attempt's creation. This replica's own arrival can be later
+        although the work had ended before, so it is withdrawn as of now.
+        """
+        ended_ms = self._arrived_work[place]
+        own = {repeat for repeat in repeats if ended_ms.get(repeat.work, inf) <= repeat.created_ms}
+        if own:
+            now_ms = await self._store.now_ms(place.namespace)
+            repeats = [repeat._replace(created_ms=now_ms) if repeat in own else repeat for repeat in repeats]
+        await self._store.run(upkeep.withdraw_repeated(keys_of(place), repeats))
+        for repeat in own:
+            ended_ms.pop(repeat.work, None)
 
     async def _arrive_for_pod(self, place: ObjectRef, entry: Entry, start: Start) -> None:
         """Arrive for a pod. Raises `NotFound`.
@@ -283,6 +302,7 @@ class Arrivals:
         pod, _, participant = entry
         keys = keys_of(place)
         subject = (pod.key._replace(kind="Job"), pod.job_uid) if pod.is_template else (pod.key, pod.uid)
+        self._arrived_work[place][work_of(entry)] = pod.ended_ms  # before the call, whose reply may be lost
         try:
             # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
             arrived = await self._store.run(upkeep.arrive_once(keys, participant, request, renames=renames))
