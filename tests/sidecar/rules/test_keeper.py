@@ -1,0 +1,459 @@
+"""The keeper continues the pod's own leases, and ends them only when no app can rely on them."""
+
+import signal
+import threading
+from types import SimpleNamespace
+
+import pytest
+
+from koncli.terminated import TerminatedError
+from konductor_core import WouldBlock
+from konductor_core.flows import presence
+from konductor_core.flows.leases import ENDED, lost_detail
+from konductor_core.storage import keys
+from konductor_core.values.durations import HEARTBEAT
+from konductor_sidecar import app_exit, hand_over, keeper
+from konductor_sidecar._sync import ledger as ledgers
+from konductor_sidecar.volume import as_grant
+from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
+from tests.sidecar.running import UID
+from tests.support.servers import PATIENCE
+
+UNANSWERED = "Redis did not answer in time"
+
+
+@pytest.fixture(autouse=True)
+def _patient(monkeypatch):
+    """No call of these tests goes unanswered, however busy the machine is."""
+    monkeypatch.setattr(ledgers, "CALL_TIMEOUT", PATIENCE)
+    monkeypatch.setattr(ledgers, "GONE_TIMEOUT", PATIENCE / 2)
+    monkeypatch.setattr(keeper, "RELEASE_TIMEOUT", PATIENCE)
+    monkeypatch.setattr(presence, "NOTICE", 0.0)
+
+
+def keeping(sandbox, *names, ttl=None, **attributes):
+    """Return the ledger of a keeper that has taken over what `acquire` has left."""
+    sandbox.acquire(*names, ttl=ttl)
+    return restarted(sandbox, **attributes)
+
+
+def restarted(sandbox, **attributes):
+    ledger = sandbox.ledger(**attributes)
+    sandbox.said()
+    ledger.adopt_all(queues=False)
+    ledger.begin()
+    return ledger
+
+
+def lose(ledger, reason=ENDED, name=LOAD):
+    """Do what the thread that renews a lease does when it gives up."""
+    lease = next(held.lease for held in ledger.entries if held.grant.object == name)
+    lease._lose(reason)
+    lease._on_lost(lease)
+
+
+def reports(sandbox):
+    return [
+        (each.holder, each.token, each.detail) for each in sandbox.k.semaphore("load").events() if each.type == "lost"
+    ]
+
+
+def listed(sandbox):
+    return [(grant.object, grant.lost) for grant in sandbox.volume.read_grants()]
+
+
+def through_api(sandbox, ledger, name=GPU, *, renewing=True, holder="own"):
+    """Add a lease as the local API does."""
+    held = ledgers.Held(renewing=renewing)
+    held.lease = ledger.k.permits(name).take(1, None, 0, holder=holder)
+    held.grant = as_grant(name, held.lease)._replace(shown=False)
+    ledger.entries.append(held)
+    ledger.save()
+    return held
+
+
+def is_alive(sandbox, namespace="etl"):
+    return sandbox.k.driver.run(presence.lives_for(namespace, UID))
+
+
+# ---- beginnings
+
+
+def test_a_lease_is_continued_under_its_token_and_for_its_ttl(sandbox):
+    sandbox.k.semaphore("gpu").define(4, ttl="1h")
+    sandbox.acquire(LOAD, GPU, ttl="48s")
+    token = sandbox.lease().token
+    sandbox.advance(20)
+    ledger = restarted(sandbox)
+    status, lease = sandbox.k.semaphore("load").status(), ledger.held[1].lease
+    assert (status.holders[0].token, status.holders[0].expires_ms - status.now_ms) == (token, 48_000)
+    assert (lease.holder, lease.token, lease.permits, lease.ttl_ms) == ("load-1", token, 1, 48_000)
+    assert (lease.expires_in, ledger.interval) == (pytest.approx(48, abs=0.1), 4)
+    assert (sandbox.volume.has("ready"), sandbox.volume.has("started")) == (True, True)
+    assert (sandbox.said(), listed(sandbox)) == ([f"keeping {GPU}, {LOAD}"], [(GPU, False), (LOAD, False)])
+
+
+def test_a_member_renews_for_its_own_ttl(sandbox):
+    sandbox.k.semaphore("load").acquire(holder="load-1", ttl="5s")
+    ledger = keeping(sandbox, ttl="1h")
+    assert (ledger.held[0].lease.expires_in, ledger.interval) == (pytest.approx(3600, abs=1), ledgers.MAX_INTERVAL)
+
+
+def test_the_lease_of_a_key_in_a_shared_namespace_is_kept_and_released_there(sandbox):
+    host = sandbox.k.in_namespace("warehouse")
+    host.mutex("m").define(keyed=True)
+    sandbox.acquire("mutex/m/orders", namespace="warehouse")
+    ledger = sandbox.ledger()
+    keeper.Task("continue", "warehouse", queues=True, takes_offers=False, release_after=()).assign(ledger, UID, None)
+    ledger.adopt_all(queues=False)
+    ledger.check()
+    assert (is_alive(sandbox, "warehouse"), is_alive(sandbox), ledger.held[0].lease.expires_in > 0) == (15, 0, True)
+    ledger.stop(PATIENCE)
+    assert (host.mutex("m", key="orders").status().holders, is_alive(sandbox, "warehouse")) == ((), 0)
+
+
+@pytest.mark.parametrize("away,left", [(10, TTL - 10), (TTL, 0)])
+def test_while_redis_is_away_a_lease_lasts_as_long_as_the_volume_says(sandbox, away, left):
+    keeping(sandbox)
+    sandbox.advance(away)
+    sandbox.server.connected = False
+    assert restarted(sandbox).held[0].lease.expires_in == pytest.approx(left, abs=0.1)
+    assert sandbox.said()[0].endswith("; trying again until the lease ends")
+
+
+@pytest.mark.parametrize("app", ["has not started", "has started", "may start with the hand-over"])
+def test_an_ended_lease_is_acquired_again_only_if_no_app_has_relied_on_it(sandbox, app):
+    sandbox.acquire(ttl="45s")
+    token = sandbox.lease().token
+    sandbox.advance(45)
+    if app == "has started":
+        sandbox.volume.write("", "started")
+    lease = restarted(sandbox, takes_offers="hand-over" in app).held[0].lease
+    if app == "has not started":
+        assert (sandbox.lease().holder, sandbox.lease().ttl_ms, sandbox.shown()) == ("load-1", 45_000, "held")
+        assert int(sandbox.shown("token")) == sandbox.volume.read_grants()[0].token == lease.token > token
+        assert lease.expires_in > 44
+    else:
+        assert (sandbox.holders(), lease.expires_in, lease.token) == ([], 0, token)
+
+
+def test_a_later_lease_of_the_same_holder_is_not_taken_over(sandbox):
+    keeping(sandbox)
+    sandbox.k.semaphore("load").force_release("load-1")
+    sandbox.k.semaphore("load").acquire(holder="load-1")
+    ledger = restarted(sandbox)
+    assert ledger.held[0].lease.expires_in == 0
+    lose(ledger)
+    ledger.check()
+    ledger.stop(PATIENCE)
+    assert sandbox.holders() == ["load-1"]
+
+
+def test_a_keeper_that_may_not_queue_gives_everything_back_and_tries_again_later(sandbox):
+    sandbox.acquire(GPU, LOAD)
+    sandbox.k.semaphore("load").force_release("load-1")
+    rival = sandbox.k.semaphore("load").acquire(holder="rival")
+    with pytest.raises(WouldBlock) as raised:
+        restarted(sandbox)
+    assert raised.value.hint.startswith("the keeper tries again at its next start")
+    assert (sandbox.holders(GPU), sandbox.volume.has("started")) == ([], False)
+    rival.release()
+    assert len(restarted(sandbox).held) == 2
+    assert sandbox.holders(GPU) == sandbox.holders() == ["load-1"]
+
+
+def test_a_keeper_that_may_queue_waits_for_an_ended_lease(sandbox, monkeypatch):
+    sandbox.acquire()
+    sandbox.k.semaphore("load").force_release("load-1")
+    rival, ledger = sandbox.k.semaphore("load").acquire(holder="rival"), sandbox.ledger()
+    call = ledger.k.driver.call
+
+    def release_once_queued(step, *share):
+        answer = call(step, *share)
+        if sandbox.k.semaphore("load").status().waiting:
+            rival.release()
+        return answer
+
+    monkeypatch.setattr(ledger.k.driver, "call", release_once_queued)
+    ledger.adopt_all(queues=True)
+    assert sandbox.holders() == ["load-1"]
+
+
+def offered(sandbox, ledger, *names):
+    sandbox.meanwhile = ledger.check
+    sandbox.acquire(*names, hands_over=True)
+
+
+def test_an_offer_is_taken_and_kept(sandbox):
+    ledger = restarted(sandbox, takes_offers=True)
+    through_api(sandbox, ledger)
+    assert (sandbox.said(), ledger.interval) == ([], hand_over.LOOK_INTERVAL)
+    offered(sandbox, ledger)
+    assert (ledger.held[1].lease.token, ledger.interval) == (sandbox.lease().token, TTL / 12)
+    assert (listed(sandbox), sandbox.said()[0]) == ([(GPU, False), (LOAD, False)], f"keeping {GPU}, {LOAD}")
+
+
+@pytest.mark.parametrize("before", ["held", "ended", "lost"])
+def test_a_second_offer_replaces_only_a_lease_that_has_ended(sandbox, before):
+    ledger = restarted(sandbox, takes_offers=True)
+    own = through_api(sandbox, ledger)
+    offered(sandbox, ledger, GPU, LOAD)
+    first = list(ledger.entries)
+    if before != "held":
+        sandbox.k.semaphore("load").force_release("load-1")
+    if before == "lost":
+        lose(ledger)
+    offered(sandbox, ledger, GPU, LOAD)
+    assert [held.grant.token for held in ledger.entries[1:]] == [
+        int(sandbox.shown("token", name)) for name in (GPU, LOAD)
+    ]
+    assert (ledger.entries == first, ledger.held[0], sandbox.shown()) == (before == "held", own, "held")
+    if before == "ended":
+        first[2].lease._on_lost(first[2].lease)
+    ledger.check()
+    assert (len(sandbox.losses), reports(sandbox), sandbox.shown()) == (before == "lost", [], "held")
+
+
+# ---- while it is held
+
+
+def test_a_renewal_reaches_the_volume(sandbox):
+    ledger, before = keeping(sandbox), sandbox.shown("expires-at")
+    own = through_api(sandbox, ledger)
+    sandbox.advance(10)
+    own.lease.renew()
+    ledger.held[0].lease.renew("1m")
+    ledger.check()
+    grants = sandbox.volume.read_grants()
+    assert [round(grant.seconds_left()) for grant in grants] == [60, TTL]
+    assert (grants[0].ttl_ms, sandbox.shown("expires-at") > before, sandbox.shown("expires-at", GPU)) == (
+        60_000,
+        True,
+        "",
+    )
+
+
+def test_a_check_without_news_writes_nothing(sandbox):
+    ledger = keeping(sandbox)
+    sandbox.volume.write_grants([])
+    sandbox.advance(1)
+    ledger.check()
+    assert listed(sandbox) == []
+
+
+def test_a_lease_that_its_container_must_renew_is_lost_at_its_end_and_few_such_are_remembered(sandbox, monkeypatch):
+    monkeypatch.setattr(ledgers, "MAX_LOST", 1)
+    ledger = keeping(sandbox, ttl="1h")
+    lose(ledger)
+    own = [through_api(sandbox, ledger, renewing=False, holder=name) for name in "abc"]
+    sandbox.advance(TTL - 0.5)
+    ledger.check()
+    assert ledger.held == own
+    sandbox.advance(0.5)
+    ledger.check()
+    assert [(held.grant.holder, held.state) for held in ledger.entries] == [("load-1", "lost"), ("c", "lost")]
+
+
+def test_a_lease_without_an_end_is_confirmed_once_in_a_heartbeat(sandbox):
+    ledger = keeping(sandbox, GPU, LOAD, ttl="0")
+    assert ledger.interval == ledgers.MAX_INTERVAL
+    for _ in range(2):
+        sandbox.advance(HEARTBEAT / 1000)
+        sandbox.server.connected = False
+        ledger.check()
+    sandbox.server.connected = True
+    sandbox.k.semaphore("load").force_release("load-1")
+    sandbox.advance(HEARTBEAT / 1000 - 0.001)
+    ledger.check()
+    assert sandbox.losses == []
+    sandbox.advance(0.001)
+    ledger.check()
+    assert sandbox.losses == [(LOAD, ENDED)]
+
+
+@pytest.mark.parametrize("uid", [UID, ""])
+def test_a_keeper_that_holds_shows_that_it_runs(sandbox, uid):
+    ledger = keeping(sandbox, uid=uid)
+    for seconds, left in ((0, 15), (3.5, 11.5), (0.5, 15)):
+        sandbox.advance(seconds)
+        ledger.check()
+        assert sandbox.redis.pttl(keys.alive("etl", uid)) == (left * 1000 if uid else -2)
+
+
+# ---- losses
+
+
+def test_a_loss_is_shown_reacted_to_and_reported_once(sandbox):
+    ledger = keeping(sandbox, GPU, LOAD)
+    token = sandbox.lease().token
+    for _ in range(2):
+        lose(ledger)
+    assert (sandbox.shown(), sandbox.losses, sandbox.wakes) == ("lost", [(LOAD, ENDED)], 1)
+    assert listed(sandbox) == [(GPU, False), (LOAD, True)]
+    for _ in range(2):
+        ledger.check()
+    assert (reports(sandbox), sandbox.holders()) == ([("load-1", token, lost_detail(ENDED, UID))], [])
+    assert (listed(sandbox), sandbox.shown(name=GPU), sandbox.holders(GPU)) == ([(GPU, False)], "held", ["load-1"])
+
+
+@pytest.mark.parametrize("by", ["a check", "the stop", "the next keeper", "the next keeper, by the grant's state"])
+def test_a_loss_is_reported_once_redis_is_back(sandbox, by):
+    ledger = keeping(sandbox)
+    grants = sandbox.volume.read_grants()
+    sandbox.advance(TTL)
+    sandbox.server.connected = False
+    lose(ledger, UNANSWERED)
+    ledger.check()
+    sandbox.server.connected = True
+    if "state" in by:
+        sandbox.volume.write_grants(grants)
+    if "next" in by:
+        ledger = restarted(sandbox)
+    if by == "the stop":
+        ledger.stop(PATIENCE)
+    else:
+        ledger.check()
+    reason = "found by a keeper that has ended since" if "next" in by else UNANSWERED
+    assert (reports(sandbox), listed(sandbox)) == ([("load-1", grants[0].token, lost_detail(reason, UID))], [])
+    assert (sandbox.shown(), len(sandbox.losses), ledger.held) == ("lost", 1, [])
+
+
+def test_the_loss_of_a_deleted_object_needs_no_report(sandbox):
+    ledger = keeping(sandbox)
+    sandbox.k.semaphore("load").delete()
+    lose(ledger, UNANSWERED)
+    ledger.check()
+    assert listed(sandbox) == []
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+def test_a_lease_that_has_outlasted_an_outage_is_kept_again_but_a_signalled_app_stays_stopped(sandbox, is_final):
+    ledger = keeping(sandbox, GPU, LOAD, is_loss_final=is_final)
+    token = sandbox.lease().token
+    lose(ledger, UNANSWERED)
+    ledger = restarted(sandbox, is_loss_final=True) if is_final else ledger
+    ledger.check()
+    assert (sandbox.holders(), sandbox.shown()) == (["load-1"], "lost" if is_final else "held")
+    assert [(held.state, round(held.lease.expires_in)) for held in ledger.entries] == [("held", TTL)] * 2
+    assert listed(sandbox) == [(GPU, False), (LOAD, False)]
+    assert (
+        reports(sandbox) == [("load-1", token, lost_detail("found by a keeper that has ended since", UID))] * is_final
+    )
+    assert sandbox.said()[-1] == f"{LOAD}: the lease of load-1 has outlasted the outage, and is kept again"
+
+
+def test_a_lease_of_the_api_is_not_kept_again(sandbox):
+    ledger = restarted(sandbox)
+    held = through_api(sandbox, ledger, LOAD)
+    held.lease._lose(UNANSWERED)
+    ledger._note_lost(held, held.lease)
+    ledger.check()
+    assert (sandbox.holders(), ledger.held, sandbox.shown()) == ([], [], "")
+
+
+# ---- ends
+
+
+def test_a_stop_releases_the_leases_and_ends_the_sign_of_life(sandbox):
+    ledger = keeping(sandbox)
+    through_api(sandbox, ledger)
+    ledger.check()
+    sandbox.said()
+    ledger.stop(PATIENCE)
+    assert (sandbox.holders(), sandbox.holders(GPU), is_alive(sandbox), listed(sandbox)) == ([], [], 0, [])
+    assert (sandbox.shown(), sandbox.shown(name=GPU), len(ledger.entries)) == ("released", "", 1)
+    assert [line.partition(": ")[0] for line in sandbox.said() if "released" in line] == [LOAD, GPU]
+
+
+def test_a_release_that_comes_too_late_shows_the_loss(sandbox):
+    ledger = keeping(sandbox)
+    own = through_api(sandbox, ledger)
+    sandbox.advance(TTL)
+    ledger.stop(PATIENCE)
+    assert (sandbox.shown(), own in ledger.entries) == ("lost", True)
+
+
+@pytest.mark.parametrize("successor", [False, True])
+def test_a_stop_before_the_take_over_releases_the_grants_by_their_tokens(sandbox, successor):
+    sandbox.acquire()
+    if successor:
+        sandbox.k.semaphore("load").force_release("load-1")
+        sandbox.k.semaphore("load").acquire(holder="load-1")
+    sandbox.said()
+    sandbox.ledger().stop(PATIENCE)
+    assert (sandbox.holders(), sandbox.shown()) == (["load-1"] * successor, "released")
+    assert [line.partition(": ")[0] for line in sandbox.said()] == [LOAD]
+
+
+def test_a_pod_that_was_deleted_by_force_keeps_its_leases_while_its_app_may_run(sandbox):
+    ledger = keeping(sandbox)
+    ledger.check()
+    sandbox.k.driver.run(presence.note_gone("etl", UID))
+    ledger.stop(PATIENCE)
+    assert (sandbox.holders(), is_alive(sandbox)) == (["load-1"], presence.LINGER / 1000)
+    assert sandbox.said()[-1].startswith("the pod was deleted by force")
+
+
+@pytest.mark.parametrize("on_lost,is_final", [("signal", True), ("delete-pod", False), ("continue", False)])
+def test_only_a_signal_makes_a_loss_final(sandbox, on_lost, is_final):
+    ledger = sandbox.ledger()
+    keeper.Task(on_lost, None, queues=True, takes_offers=True, release_after=()).assign(ledger, UID, None)
+    assert (ledger.is_loss_final, ledger.takes_offers, ledger.host.namespace) == (is_final, True, "etl")
+
+
+@pytest.fixture
+def run_keeper(sandbox, monkeypatch):
+    """Run `keep` with an action for each of its pauses, after which it gets SIGTERM. The app exits when it is told."""
+
+    def run(*actions, queues=True, release_after=(), on_lost="continue"):
+        left = list(actions)
+
+        def pause(timeout):
+            assert 0 < timeout <= ledgers.MAX_INTERVAL
+            if not left:
+                raise TerminatedError(signal.SIGTERM)
+            left.pop(0)()
+            raise keeper.Empty
+
+        monkeypatch.setattr(keeper, "SimpleQueue", lambda: SimpleNamespace(put=run.wakes.append, get=pause))
+        monkeypatch.setattr(app_exit, "watch", lambda *watch: run.watches.append(watch))
+        keeper.keep(keeper.Task(on_lost, None, queues=queues, takes_offers=False, release_after=release_after))
+
+    run.wakes, run.watches = [], []
+    return run
+
+
+def test_the_keeper_is_ready_and_holds_until_it_is_stopped(sandbox, run_keeper):
+    seen = []
+    sandbox.acquire()
+    run_keeper(lambda: seen.extend([sandbox.volume.has("ready"), sandbox.holders(), is_alive(sandbox)]))
+    assert (seen, run_keeper.watches) == ([True, ["load-1"], 15], [])
+    assert (sandbox.volume.has("ready"), sandbox.holders()) == (False, [])
+
+
+def test_a_keeper_that_fails_is_not_ready_and_releases_nothing(sandbox, run_keeper):
+    sandbox.acquire()
+    with pytest.raises(ZeroDivisionError):
+        run_keeper(lambda: 1 / 0)
+    assert (sandbox.volume.has("ready"), sandbox.holders()) == (False, ["load-1"])
+
+
+def test_early_release_frees_the_permits_when_the_app_has_exited_and_before_the_keeper_is_stopped(sandbox, run_keeper):
+    def app_exits():
+        ((processes, on_exit),) = run_keeper.watches
+        assert (processes._pod_uid, processes._names, sandbox.holders()) == (UID, {"app"}, ["load-1"])
+        on_exit()
+        assert len(run_keeper.wakes) == 1
+
+    seen = []
+    sandbox.acquire()
+    run_keeper(app_exits, lambda: seen.extend([sandbox.holders(), sandbox.shown()]), release_after=["app"])
+    assert seen == [[], "released"]
+    assert sandbox.said().count("the pod's own containers have exited") == 1
+
+
+def test_the_watch_reports_the_exit_of_the_app_once_and_not_before(monkeypatch):
+    monkeypatch.setattr(app_exit, "INTERVAL", 0.0)
+    verdicts, exited = [False, False, True], threading.Event()
+    app_exit.watch(SimpleNamespace(have_exited=lambda: verdicts.pop(0)), exited.set)
+    assert (exited.wait(PATIENCE), verdicts) == (True, [])
