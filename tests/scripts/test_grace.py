@@ -82,6 +82,27 @@ def test_any_other_lease_ends_with_its_ttl(fake, case):
         semaphore.renew("a", token)
 
 
+@pytest.mark.parametrize("first_back", ["renews", "leaves"])
+@pytest.mark.parametrize("is_second_back", [True, False])
+def test_each_member_of_a_shared_lease_has_the_grace_period(fake, first_back, is_second_back):
+    fake.semaphore(3)
+    first, second = (fake.pod(name, "both", "semaphore/x", ttl_ms=TTL) for name in ("first", "second"))
+    (token,) = {member.wait().token for member in (first, second)}
+    assert (first.renew(token), second.renew(token)) == (Code.RENEWED, Code.RENEWED)
+    beat(fake)
+    fake.clock.advance(2 * TTL)
+    if first_back == "renews":
+        assert first.renew(token) == Code.RENEWED
+    first.leave(token)
+    beat(fake, 29_000)
+    (lease,) = fake.k.semaphore("x").status().holders
+    assert [user.pod for user in lease.users] == ["second"]
+    if is_second_back:
+        assert second.renew(token) == Code.RENEWED
+    beat(fake, 2_000)
+    assert fake.holders() == ({"both": 1} if is_second_back else {})
+
+
 def test_leases_last_until_pods_have_read_another_address(fake):
     holding(fake)
     beat(fake)
