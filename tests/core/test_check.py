@@ -462,6 +462,7 @@ def chain(count, link, holding):
 
 
 @pytest.mark.parametrize("link,holding", [("Barrier", False), ("Gate", False), ("Barrier", True)])
+@pytest.mark.extended(after=1)
 def test_the_work_of_a_check_grows_linearly_with_a_chain(link, holding):
     def calls(count):
         parts = read_parts(chain(count, link, holding), "f")

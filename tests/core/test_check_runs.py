@@ -91,6 +91,7 @@ def test_a_name_that_apply_refuses_is_a_finding(document, text):
     assert text in found.text
 
 
+@pytest.mark.extended
 def test_a_cycle_of_more_than_a_thousand_jobs_is_found_once():
     stages = [thing("Barrier", f"s{n}", expected=510) for n in range(2)]
     jobs = [job(f"j{n}", wait_barrier=f"s{n % 2}", arrive_barrier=f"s{1 - n % 2}") for n in range(1_020)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 from collections import Counter
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -60,6 +61,7 @@ def commands(group: click.Group = root, path: str = "koncli") -> Iterator[tuple[
             yield f"{path} {name}", command
 
 
+@cache
 def example_lines() -> list[str]:
     """Return the examples of all commands, also those that the page shows for only one kind."""
     return [line for _, command in commands() for line in getattr(command, "example", "").splitlines()]

@@ -133,7 +133,7 @@ class Striker:
 
 
 @pytest.mark.parametrize("name", CALLS)
-@pytest.mark.extended(after=2)
+@pytest.mark.extended(after=1)
 def test_a_signals_exception_reaches_the_program_and_leaves_nothing(world, any_server, name):
     def ring(*_):
         raise AlarmError

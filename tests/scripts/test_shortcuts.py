@@ -69,6 +69,7 @@ def definition(target, ttl=2_000, window=0, cap=0):
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.extended(after=1)
 def test_replies_and_data_are_the_same_with_and_without_them(monkeypatch, seed):
     clock, chance, tokens = FakeClock(monkeypatch), random.Random(seed), {}
     assert WITHOUT != FILES

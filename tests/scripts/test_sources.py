@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -178,10 +179,10 @@ def test_lines_are_not_too_long_and_have_no_tabs() -> None:
 
 
 def test_every_shared_function_is_used() -> None:
-    everything = "".join(map(code_of, FILES))
+    uses = Counter(re.findall(r"\w+", "\n".join(map(code_of, FILES))))
     for file in FILES:
         for name in re.findall(r"^local function (\w+)", code_of(file), re.MULTILINE):
-            assert len(re.findall(rf"\b{name}\b", everything)) > 1, f"{name} in {file} is never called"
+            assert uses[name] > 1, f"{name} in {file} is never called"
 
 
 # -------------------------------------------------------------------- builder

@@ -77,11 +77,13 @@ async def test_pods_are_scheduled_one_after_the_other_as_permits_become_free(any
             (holder,) = (await status(stage)).holders
             assert not holder.pending, "the pod has continued the lease"
             await stage.konductor.semaphore("s").release(name)
-        text = controller._metrics_text().decode()
-        assert "konductor_unscheduled_pods 0.0" in text
-        assert "konductor_unscheduled_seconds_count 3.0" in text
+        await eventually(
+            lambda: b"konductor_unscheduled_seconds_count 3.0" in controller._metrics_text(), "all three are counted"
+        )
+        assert b"konductor_unscheduled_pods 0.0" in controller._metrics_text()
 
 
+@pytest.mark.extended
 async def test_pods_and_other_waiters_are_served_in_one_order(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -99,6 +101,7 @@ async def test_pods_and_other_waiters_are_served_in_one_order(any_server: Server
         await eventually(lambda: not is_gated(stage, "b"), "the second pod is scheduled")
 
 
+@pytest.mark.extended
 async def test_a_pod_waits_first_and_then_acquires(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -113,6 +116,7 @@ async def test_a_pod_waits_first_and_then_acquires(any_server: Server) -> None:
         await eventually(lambda: not is_gated(stage, "p"), "the pod is scheduled")
 
 
+@pytest.mark.extended
 async def test_a_deleted_pod_gives_back_its_place_or_its_permits(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -148,6 +152,7 @@ async def test_a_successor_keeps_places_and_permits_at_every_step(any_server: Se
             await eventually(lambda: not is_gated(stage, "c"), "the last pod is scheduled")
 
 
+@pytest.mark.extended
 async def test_a_grant_is_renewed_until_the_pod_has_continued_it(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -168,6 +173,7 @@ async def test_a_grant_is_renewed_until_the_pod_has_continued_it(
         assert standing.state == "absent"
 
 
+@pytest.mark.extended
 async def test_a_pod_that_fits_nowhere_gives_its_permits_back(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -185,6 +191,7 @@ async def test_a_pod_that_fits_nowhere_gives_its_permits_back(
         assert "holds semaphore/s and is not scheduled: after 10m the permits go to others" in texts["NotScheduled"]
 
 
+@pytest.mark.extended
 async def test_a_refused_or_late_request_is_reported_on_the_pod(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -198,6 +205,7 @@ async def test_a_refused_or_late_request_is_reported_on_the_pod(any_server: Serv
         assert late["message"] == "has waited 0s for semaphore/s, and waits on"
 
 
+@pytest.mark.extended
 async def test_pods_ask_again_after_redis_has_lost_everything(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -235,6 +243,7 @@ async def connections(_stage: Stage, server: Server) -> list[Any]:
         return list(client.client_list())
 
 
+@pytest.mark.extended
 async def test_an_object_of_any_kind_can_be_acquired_with_others(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(2)
@@ -254,6 +263,7 @@ async def test_an_object_of_any_kind_can_be_acquired_with_others(any_server: Ser
         assert await holders(stage) == ["p"]
 
 
+@pytest.mark.extended
 async def test_a_pod_asks_only_when_no_other_scheduling_gate_holds_it_back(any_server):
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)

@@ -76,6 +76,7 @@ async def test_an_unscheduled_pod_counts_as_waiting(any_server: Server, kind: Ki
 
 
 @pytest.mark.parametrize("kind", ["waitgroup", "once"])
+@pytest.mark.extended
 async def test_a_pod_waits_unscheduled_for_other_latches_too(any_server: Server, kind: str) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         group, once = stage.konductor.waitgroup("x"), stage.konductor.once("x")
@@ -106,6 +107,7 @@ async def test_a_pod_waits_unscheduled_for_a_gate_that_is_opened_manually(any_se
         await eventually(lambda: gates(stage, "p") == [], "the pod is scheduled")
 
 
+@pytest.mark.extended
 async def test_a_pod_waits_for_a_barrier_that_does_not_exist_yet(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await gated(stage, "p", "b")
@@ -133,6 +135,7 @@ def cycles_noted(controller: Any) -> bool:
     return any(each.cycles for each in controller.scheduling_gates._waiting.values())
 
 
+@pytest.mark.extended
 async def test_a_failed_or_late_wait_is_reported_on_the_pod(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.barrier("failing").define(1, timeout="100ms")
@@ -149,6 +152,7 @@ async def test_a_failed_or_late_wait_is_reported_on_the_pod(any_server: Server) 
         await eventually(lambda: gates(stage, "q") == [], "the pod is scheduled after all")
 
 
+@pytest.mark.extended
 async def test_a_pod_that_changes_during_the_patch_is_still_scheduled(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.barrier("b").define(1)
