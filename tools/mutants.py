@@ -6,13 +6,15 @@ import re
 import shutil
 import subprocess
 import sys
-import tomllib
 from collections import defaultdict
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parents[1]
+COPY: Final = ROOT / "build" / "mutants"
+"""Where mutmut runs. It derives the name of a module from its path, so each package lies at the top there."""
+COPIED: Final = ("koncli", "konductor_core", "sidecar/konductor_sidecar", "lua", "deploy", "tests", "tools")
 MUTMUT: Final = Path(sys.executable).with_name("mutmut")
 LEAST_SHARE: Final = 0.9
 """The share of a folder's mutants that the tests must kill."""
@@ -21,17 +23,24 @@ KILLED: Final = frozenset({"killed", "timeout"})
 
 def mutmut(*arguments: str) -> str:
     """Return what mutmut prints, or exit with it if it fails."""
-    done = subprocess.run([MUTMUT, *arguments], cwd=ROOT, capture_output=True, text=True, check=False)  # noqa: S603
+    done = subprocess.run([MUTMUT, *arguments], cwd=COPY, capture_output=True, text=True, check=False)  # noqa: S603
     if done.returncode:
         sys.exit(f"{done.stdout[-5_000:]}{done.stderr}mutmut {arguments[0]} has failed")
     return done.stdout
 
 
+def copy_sources() -> None:
+    """Make `COPY` anew."""
+    shutil.rmtree(COPY, ignore_errors=True)  # earlier results do not know the present tests
+    for folder in COPIED:
+        shutil.copytree(ROOT / folder, COPY / Path(folder).name, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copy(ROOT / "pyproject.toml", COPY)
+
+
 def main(pattern: str = "*") -> int:
     """Test the mutants whose names match; return 1 if too many survive."""
-    settings = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["mutmut"]
-    shutil.rmtree(ROOT / settings["mutants_dir"], ignore_errors=True)  # earlier results do not know the present tests
-    print("testing mutants; that takes a few minutes", flush=True)
+    copy_sources()
+    print("testing mutants; all of them take about half an hour", flush=True)
     mutmut("run", pattern)
     outcomes: defaultdict[str, list[bool]] = defaultdict(list)
     for name, outcome in re.findall(r"(?m)^ +(\S+): (.+)$", mutmut("results", "--all=true")):
