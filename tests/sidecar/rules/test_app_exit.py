@@ -23,10 +23,11 @@ def process(proc, pid, container, uid=UID):
         ("+a +b +sidecar -a -b", "nnnny"),
         ("+a +b hide-a -b -a", "nnnny"),
         ("+a +b +a2 -a -b -a2", "nnnnny"),
+        ("+a +b -a +b2 -b -b2", "nnnnny"),
     ],
 )
 def test_the_app_has_exited_when_each_container_was_seen_and_none_is_left(tmp_path, steps, verdicts):
-    app, pids, seen = AppProcesses(UID, ["a", "b"], tmp_path), {"a": 10, "a2": 11, "b": 20, "sidecar": 30}, ""
+    app, pids, seen = AppProcesses(UID, ["a", "b"], tmp_path), {"a": 10, "a2": 11, "b": 20, "b2": 21, "sidecar": 30}, ""
     process(tmp_path, 5, "a", uid="of-another-pod")
     for step in steps.split() or ["look"]:
         if step.startswith("+"):

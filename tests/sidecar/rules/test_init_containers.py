@@ -4,8 +4,11 @@ import pytest
 
 from konductor_core import BarrierFailed, Denied, InvalidInput, KonductorError, Unavailable, WaitTimeout, WouldBlock
 from konductor_core.flows import guests
-from konductor_core.values.identity import ObjectRef
+from konductor_core.flows.barriers import withdraw
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.values.participants import Participant
 from konductor_sidecar import hand_over, holds, init_containers
 from konductor_sidecar.init_containers import KEEPER_PATIENCE, Deadline
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
@@ -340,6 +343,16 @@ def test_a_pod_arrives_once(sandbox, kind):
         init_containers.arrive_at(ObjectRef.parse(f"{kind}/x", ""))
     assert handle.status().phase == "Waiting"
     assert sandbox.said()[0].startswith(f"load-1 arrived at {kind}/x: ")
+
+
+def test_an_arrival_names_its_pod_so_that_it_can_be_taken_back(sandbox, monkeypatch):
+    monkeypatch.setenv("KONDUCTOR_ARRIVAL_ID", "worker-0")
+    barrier = sandbox.k.barrier("x")
+    barrier.define(2)
+    init_containers.arrive_at(ObjectRef.parse("barrier/x", ""))
+    for pod, arrived in (("uid-of-another-pod", 1), (UID, 0)):
+        sandbox.k.driver.run(withdraw(ObjectKeys("etl", Kind.BARRIER, "x"), Participant("worker-0"), pod))
+        assert barrier.status().arrived == arrived
 
 
 @pytest.mark.parametrize(

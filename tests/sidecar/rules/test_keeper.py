@@ -1,5 +1,6 @@
 """The keeper continues the pod's own leases, and ends them only when no app can rely on them."""
 
+import errno
 import signal
 import threading
 from types import SimpleNamespace
@@ -457,3 +458,94 @@ def test_the_watch_reports_the_exit_of_the_app_once_and_not_before(monkeypatch):
     verdicts, exited = [False, False, True], threading.Event()
     app_exit.watch(SimpleNamespace(have_exited=lambda: verdicts.pop(0)), exited.set)
     assert (exited.wait(PATIENCE), verdicts) == (True, [])
+
+
+def test_the_keeper_reacts_to_a_loss_as_its_pod_asks_and_is_not_ready_while_it_stops(sandbox, run_keeper, monkeypatch):
+    def stop(ledger, _seconds):
+        seen.append((sandbox.volume.has("ready"), ledger.k.driver.claims))
+
+    seen = []
+    monkeypatch.setattr(keeper, "react", lambda on_lost, uid, grant, _: seen.append((on_lost, uid, grant.object)))
+    monkeypatch.setattr(ledgers.Ledger, "begin", lambda ledger: (sandbox.volume.write("", "ready"), lose(ledger)))
+    monkeypatch.setattr(ledgers.Ledger, "stop", stop)
+    sandbox.acquire()
+    run_keeper(on_lost="signal")
+    assert seen == [("signal", UID, LOAD), (False, False)]
+
+
+@pytest.mark.parametrize("queues", [True, False])
+def test_a_restarted_keeper_is_not_ready_before_it_has_its_leases(sandbox, run_keeper, monkeypatch, queues):
+    seen = []
+    monkeypatch.setattr(
+        ledgers.Ledger, "adopt_all", lambda _, queues: seen.append((sandbox.volume.has("ready"), queues))
+    )
+    sandbox.volume.write("", "ready")
+    run_keeper(queues=queues)
+    assert seen == [(False, queues)]
+
+
+# ---- several leases, full volumes and silent servers
+
+
+def test_a_second_offer_replaces_an_ended_lease_behind_a_kept_one_and_forgets_only_its_loss(sandbox):
+    ledger = keeping(sandbox, GPU, LOAD, takes_offers=True)
+    sandbox.k.mutex("m").define()
+    other = through_api(sandbox, ledger, "mutex/m")
+    ledger._note_lost(other, other.lease)
+    sandbox.k.semaphore("load").force_release("load-1")
+    lose(ledger)
+    kept = sandbox.volume.read_grants()[0]
+    again = as_grant(LOAD, ledger.k.semaphore("load").take(1, None, 0, holder="load-1"))
+    sandbox.volume.write_grants([kept, again], hand_over.OFFER)
+    ledger._take_offer()
+    assert listed(sandbox) == [(GPU, False), (LOAD, False), ("mutex/m", True)]
+
+
+@pytest.mark.parametrize("end", ["report of a loss", "stop before the take-over"])
+def test_an_old_grant_does_not_end_a_later_lease_of_the_same_pod(sandbox, end):
+    sandbox.acquire()
+    ledger = restarted(sandbox) if end == "report of a loss" else sandbox.ledger()
+    sandbox.k.semaphore("load").force_release("load-1")
+    later = ledger.k.semaphore("load").take(1, None, 0, holder="load-1")
+    if end == "report of a loss":
+        lose(ledger)
+        ledger.check()
+    else:
+        ledger.stop(PATIENCE)
+    assert sandbox.lease().token == later.token
+
+
+def test_a_stop_before_the_take_over_releases_under_the_holder_of_the_grant(sandbox):
+    sandbox.acquire(holder="named")
+    sandbox.ledger().stop(PATIENCE)
+    assert sandbox.holders() == []
+
+
+def test_a_full_volume_keeps_no_lease_from_being_renewed_lost_resumed_or_released(sandbox, monkeypatch):
+    def fail(*_, **__):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    ledger = keeping(sandbox, GPU, LOAD)
+    monkeypatch.setattr(sandbox.volume, "write", fail)
+    sandbox.advance(10)
+    ledger.held[0].lease.renew()
+    ledger.check()
+    lose(ledger, UNANSWERED)
+    ledger.check()
+    assert (sandbox.losses, len(ledger.held)) == ([(LOAD, UNANSWERED)], 2)
+    assert [ledger.release(held).was_lost for held in ledger.held] == [False, False]
+    assert sandbox.holders() == sandbox.holders(GPU) == []
+
+
+@pytest.mark.parametrize("reason", [ENDED, UNANSWERED])
+def test_a_silent_server_ends_no_check_and_loses_no_report(sandbox, monkeypatch, reason):
+    def stay_silent(*_):
+        raise TimeoutError
+
+    sandbox.k.semaphore("gpu").define(4, ttl=0)
+    ledger = keeping(sandbox, GPU, LOAD)
+    lose(ledger, reason)
+    sandbox.advance(HEARTBEAT / 1000)
+    monkeypatch.setattr(ledgers, "in_time", stay_silent)
+    ledger.check()
+    assert listed(sandbox) == [(GPU, False), (LOAD, True)]
