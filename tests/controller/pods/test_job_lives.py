@@ -7,7 +7,10 @@ import random
 import pytest
 
 from konductor_core.errors import Unavailable
+from konductor_core.pods.annotations import POOL, WORK
+from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind
+from tests.controller.emulation import pods
 from tests.controller.emulation.api import JOBS, PODS
 from tests.controller.emulation.jobs import Job
 from tests.controller.stage import Stage, eventually
@@ -129,3 +132,26 @@ async def test_an_arrival_that_is_written_after_its_job_was_created_again_is_wit
         await eventually(has_second_passed, "the arrival is later than the second of the Job's creation")
         is_repeated.set()
         await eventually(is_withdrawn, "the work is being done again")
+
+
+@pytest.mark.extended
+async def test_work_of_a_pool_that_has_ended_after_a_new_jobs_creation_is_not_withdrawn(any_server):
+    async def create(name, seconds_ago):
+        created = {"creationTimestamp": rfc3339(now_ms - seconds_ago * 1_000)}
+        annotations = {"konductor.io/arrive-barrier": "b"}
+        owner = await pods.job(stage, name, 2, created, template={"metadata": {"annotations": annotations}})
+        metadata = {**created, "annotations": {**annotations, WORK: "w", POOL: "true"}, "ownerReferences": [owner]}
+        for number in range(2):
+            await pods.new(stage, f"{name}-{number}", metadata=metadata)
+        await eventually(night.is_quiet, f"job/{name} is reported")
+
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
+        await stage.api.apply(Kind.BARRIER, "b", {"expected": TOTAL})
+        await stage.shown("b", phase="Waiting")
+        night, now_ms = Night(stage, controller, None), await controller.store.now_ms()
+        await create("old", 60)
+        for number, seconds_ago in enumerate((10, 50)):
+            await pods.end(stage, f"old-{number}", finished=rfc3339(now_ms - seconds_ago * 1_000))
+            await stage.shown("b", arrived=number + 1)
+        await create("new", 30)
+        assert (await stage.konductor.barrier("b").status()).arrived >= 1

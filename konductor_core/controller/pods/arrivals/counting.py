@@ -302,7 +302,9 @@ class Arrivals:
         pod, _, participant = entry
         keys = keys_of(place)
         subject = (pod.key._replace(kind="Job"), pod.job_uid) if pod.is_template else (pod.key, pod.uid)
-        self._arrived_work[place][work_of(entry)] = pod.ended_ms  # before the call, whose reply may be lost
+        # Noted before the call, whose reply may be lost. The work of a pool has ended with its last pod.
+        ended_ms, work = self._arrived_work[place], work_of(entry)
+        ended_ms[work] = max(ended_ms.get(work, 0), pod.ended_ms)
         try:
             # A retry within a minute gets the first answer. That of an earlier release, under pod/<uid>, noted no work.
             arrived = await self._store.run(upkeep.arrive_once(keys, participant, request, renames=renames))
