@@ -220,6 +220,7 @@ async def test_a_shared_namespace_that_is_made_anew_keeps_the_leases_of_its_gues
             await stage.api.add(NAMESPACES, "warehouse", metadata={"annotations": {"konductor.io/shared-with": "etl"}})
             await stage.api.apply(Kind.SEMAPHORE, "s", spec, namespace="warehouse")
             await eventually(lambda: "epoch" in stage.api.status(Kind.SEMAPHORE, "s", "warehouse"), "it is back")
+            await eventually(lambda: admin.get("konductor:{warehouse}:guests") == b"etl", "etl is invited again")
             with pytest.raises(WouldBlock):
                 semaphore.acquire(holder="@etl/other", timeout=0)
             assert semaphore.renew("@etl/p").token == token
