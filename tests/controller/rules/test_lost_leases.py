@@ -319,3 +319,19 @@ async def test_a_replica_that_leads_again_prefers_what_it_has_seen_to_an_older_s
     await world.wait()
     await hear(world, part, "force-released", token=token)
     assert world.deleted() == ["uid-p"]
+
+
+async def test_a_report_about_a_pod_that_holds_nothing_is_ignored(world):
+    world.add_pod("p", containers(), acquire_semaphore="s", on_lost="delete-pod")
+    await hear(world, started(world), "lost", detail=lost_detail("it has ended", "uid-p"))
+    assert (world.deleted(), world.notices) == ([], [])
+
+
+async def test_a_new_leader_deletes_nothing_for_a_new_epoch_that_it_cannot_date(world):
+    world.add_pod("p", containers(), KEEPER_DOWN, acquire_semaphore="s", on_lost="delete-pod")
+    world.add_resource(S, {}, {"holders": [{"holder": "p", "uid": "uid-p", "token": 1}]})
+    part = started(world)
+    world.handle(S).define(3)
+    await world.wait(1)
+    await world.show(part, S)
+    assert world.deleted() == []

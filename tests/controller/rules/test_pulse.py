@@ -105,3 +105,11 @@ async def test_leases_await_a_move_only_where_pods_hold_some(world):
         await part.await_move(namespace)
     assert pulsing(world) == ["etl"]
     assert world.redis.get(keys.pulse("etl")).endswith(f" {START * 1000 + SECRET_DELAY}")
+
+
+async def test_a_pulse_that_an_earlier_replica_has_left_in_a_labelled_namespace_is_stopped(world):
+    world.add_namespace("labelled")
+    world.k.driver.run(pulse.note("labelled"))
+    world.start(Pulse(world.view, world.store))
+    await world.wait()
+    assert pulsing(world) == []

@@ -7,7 +7,7 @@ from konductor_core.controller.pods import reclaim
 from konductor_core.controller.pods.reclaim import SETTLE, SWEEP_INTERVAL, Reclaim
 from konductor_core.flows import parked, presence
 from konductor_core.storage import keys
-from tests.controller.rules.world import DELETING, containers, ref
+from tests.controller.rules.world import DELETING, containers, pod_key, ref
 
 pytestmark = pytest.mark.skipping_loop
 
@@ -362,3 +362,27 @@ async def test_the_request_of_a_guest_that_has_gone_leaves_the_queue(world):
     world.queue(SHARED, "@team-b/a", pod="a")
     await left(world, part, SHARED)
     assert world.waiters(SHARED) == []
+
+
+@pytest.mark.parametrize("uid", ["uid-a", ""])
+async def test_the_sweep_ends_a_lease_whose_pod_has_gone_without_an_event(world, uid):
+    world.add_pod("a")
+    part = await started(world)
+    world.hold(S, "a", uid=uid)
+    assert await left(world, part) == ["a"]
+    world.remove_pod("a", watched=False)
+    world.view.pods.put(pod_key("a"), None, silently=True)
+    await world.wait(SWEEP_INTERVAL + SOON)
+    assert world.holders(S) == []
+
+
+async def test_leases_without_a_uid_end_with_each_of_several_pods_that_are_not_watched(world):
+    part = await started(world)
+    for name in "ab":
+        world.add_pod(name, watched=False)
+        world.hold(S, name, uid="")
+    assert await left(world, part) == ["a", "b"]
+    for name in "ab":
+        world.remove_pod(name, watched=False)
+    await world.wait(2 * SWEEP_INTERVAL)
+    assert world.holders(S) == []

@@ -594,3 +594,20 @@ async def test_a_late_reply_does_not_bring_back_a_pod_whose_deletion_the_watch_h
     world.view.pods.listeners.append(lambda _key, _before, after: seen.append(after is not None))
     await gated(world, wait_barrier="b")
     assert seen[seen.index(False) :] == [False]
+
+
+# ---- several pods and waits
+
+
+async def test_each_waiting_pod_is_listed_by_its_name(world):
+    started(world)
+    for name in "pq":
+        await gated(world, name, wait_barrier="b")
+    assert sorted(waiter.pod for waiter in world.handle(B).status().waiters) == ["p", "q"]
+
+
+async def test_a_timeout_between_two_checks_is_reported_on_time(world):
+    started(world)
+    await gated(world, wait_barrier="b", wait_timeout=f"{CHECK_INTERVAL + 1:g}s")
+    await world.wait(CHECK_INTERVAL + 1)
+    assert [message.partition(":")[0] for message in told(world)] == ["WaitTimedOut"]

@@ -549,3 +549,29 @@ def test_a_silent_server_ends_no_check_and_loses_no_report(sandbox, monkeypatch,
     monkeypatch.setattr(ledgers, "in_time", stay_silent)
     ledger.check()
     assert listed(sandbox) == [(GPU, False), (LOAD, True)]
+
+
+def test_a_take_over_renews_for_the_pods_own_ttl_and_not_for_that_of_a_later_member(sandbox):
+    sandbox.acquire(ttl="1h")
+    sandbox.k.semaphore("load").acquire(holder="load-1", ttl="5s")
+    sandbox.advance(60)
+    assert restarted(sandbox).held[0].lease.expires_in == pytest.approx(3600, abs=1)
+
+
+def test_a_lease_with_a_moment_left_is_not_acquired_again_while_redis_is_away(sandbox):
+    sandbox.acquire()
+    (grant,) = sandbox.volume.read_grants()
+    sandbox.advance(grant.seconds_left() - 0.5)
+    sandbox.server.connected = False
+    assert [held.grant.token for held in restarted(sandbox).held] == [grant.token]
+
+
+@pytest.mark.parametrize("holds", [True, False])
+def test_only_a_keeper_that_holds_spends_time_of_its_stop_on_asking_for_its_pod(sandbox, monkeypatch, holds):
+    ledger, limits = keeping(sandbox), []
+    ledger.check()
+    if not holds:
+        ledger.release(ledger.held[0])
+    monkeypatch.setattr(ledger, "release_all", limits.append)
+    ledger.stop(PATIENCE)
+    assert limits == [PATIENCE - holds * ledgers.GONE_TIMEOUT]
