@@ -386,3 +386,22 @@ async def test_leases_without_a_uid_end_with_each_of_several_pods_that_are_not_w
         world.remove_pod(name, watched=False)
     await world.wait(2 * SWEEP_INTERVAL)
     assert world.holders(S) == []
+
+
+async def test_the_sweep_reads_more_holders_than_other_snapshots_have(world, monkeypatch):
+    part, limits, read = await started(world), [], world.store.read
+    for name in "ab":
+        world.hold(S, name, pod="", uid="")
+    await world.show(part, S, holders=1)
+    monkeypatch.setattr(world.store, "read", lambda key, **limit: limits.append(limit) or read(key, **limit))
+    await world.wait(SWEEP_INTERVAL)
+    assert limits == [{"holders": reclaim.ALL_HOLDERS}]
+
+
+async def test_a_request_stays_if_its_uid_is_that_of_a_running_pod_with_another_name(world):
+    world.add_pod("running")
+    part = await started(world, permits=1)
+    world.hold(S, "laptop", pod="", uid="")
+    world.queue(S, "named", pod="missing", uid="uid-running")
+    await left(world, part)
+    assert world.waiters(S) == ["named"]

@@ -8,6 +8,7 @@ import pytest
 from konductor_core.controller.pods import pod_permits
 from konductor_core.controller.pods.pod_permits import HEARTBEAT, REFUSED, SAME_HOLDER, TOGETHER
 from konductor_core.controller.pods.scheduling_gates import CHECK_INTERVAL, SchedulingGates
+from konductor_core.flows import parked
 from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.holds import job_holder
@@ -611,3 +612,38 @@ async def test_a_timeout_between_two_checks_is_reported_on_time(world):
     await gated(world, wait_barrier="b", wait_timeout=f"{CHECK_INTERVAL + 1:g}s")
     await world.wait(CHECK_INTERVAL + 1)
     assert [message.partition(":")[0] for message in told(world)] == ["WaitTimedOut"]
+
+
+async def test_an_earlier_cycle_of_one_barrier_is_not_judged_by_the_cycles_of_another(world):
+    started(world)
+    world.handle(B).arrive("x")
+    cyclic = world.handle("barrier/cyclic")
+    cyclic.define(1, cyclic=True)
+    for arrival in "xyz":
+        cyclic.arrive(arrival)
+    await world.wait(5)
+    await gated(world, wait_barrier="b, cyclic")
+    assert is_gated(world)
+
+
+@pytest.mark.parametrize("is_hold", [True, False])
+async def test_a_request_says_if_it_is_for_a_hold_and_competes_as_its_pod_without_a_stamp(world, monkeypatch, is_hold):
+    monkeypatch.setattr(parked, "request_for", request_for := Mock(wraps=parked.request_for))
+    started(world)
+    await gated(world, "p", OF_JOB, acquire_mutex="m", **({"hold_until": "job"} if is_hold else {}))
+    terms = request_for.call_args.kwargs
+    assert (terms["is_hold"], terms["job"]) == (is_hold, JobStamp("uid-p"))
+
+
+async def test_a_pod_that_goes_between_a_conflict_and_the_next_look_is_forgotten(world):
+    def change_then_remove(verb):
+        if verb == "patch":
+            world.change_pod("p", {}, watched=False)
+        else:
+            world.remove_pod("p", watched=False)
+
+    part = started(world)
+    world.handle(B).arrive("x")
+    world.api.before_call = change_then_remove
+    await gated(world, wait_barrier="b")
+    assert (part.waiting, world.retries()) == (0, [])

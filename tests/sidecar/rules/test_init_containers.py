@@ -210,10 +210,17 @@ def test_a_restart_does_not_release_a_later_lease_of_the_same_holder(sandbox):
     sandbox.acquire(LOAD, GPU)
     for name in (LOAD, GPU):
         sandbox.k.permits(name).force_release("load-1")
-    later = sandbox.k.semaphore("gpu").acquire(holder="load-1")
+    later = sandbox.ledger().k.semaphore("gpu").take(1, None, 0, holder="load-1")
     with pytest.raises(Denied):
         sandbox.acquire(LOAD, GPU)
     assert sandbox.lease(GPU).token == later.token
+
+
+def test_a_restart_after_a_partial_expiry_releases_under_the_holder_of_the_grants(sandbox):
+    sandbox.acquire(LOAD, GPU, holder="named")
+    sandbox.k.semaphore("load").force_release("named")
+    sandbox.acquire(LOAD, GPU, holder="named")
+    assert sandbox.holders() == sandbox.holders(GPU) == ["named"]
 
 
 # ---- holds
