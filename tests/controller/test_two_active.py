@@ -57,7 +57,8 @@ async def test_two_active_replicas_do_the_work_of_one(fresh_server: FreshServer)
         (holder,) = (await stage.konductor.semaphore("s").status()).holders
         assert (holder.holder, holder.token) == ("kept", kept.token)
         assert (await stage.konductor.barrier("b").status()).arrived == 1
-        assert usable(url)
+        # Each replica has set a password. The one whose Secret was refused goes back to the other's at its next try.
+        await eventually(lambda: usable(url), "the password in the Secret has prevailed")
         assert secret(stage)["redis-url"] == url
         assert stage.api.get_object(PODS, "etl", "p") is not None
 
