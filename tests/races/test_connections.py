@@ -241,9 +241,9 @@ with Konductor(sys.argv[1], namespace="races") as k:
 @pytest.mark.extended
 def test_waiting_threads_leave_files_to_a_program_that_may_open_few(any_server: Server) -> None:
     process = subprocess.run(
-        [sys.executable, "-c", FEW_FILES, any_server.url], check=True, capture_output=True, text=True, timeout=30
+        [sys.executable, "-c", FEW_FILES, any_server.url], check=False, capture_output=True, text=True, timeout=30
     )
-    assert process.stdout == "60\n"
+    assert (process.returncode, process.stdout) == (0, "60\n"), process.stderr
 
 
 @pytest.mark.parametrize("maxmemory,warnings", [("100mb", 1), ("0", 0)])
