@@ -23,7 +23,7 @@ def process(proc, pid, container, uid=UID):
         ("+a +b +sidecar -a -b", "nnnny"),
         ("+a +b hide-a -b -a", "nnnny"),
         ("+a +b +a2 -a -b -a2", "nnnnny"),
-        ("+a +b -a +b2 -b -b2", "nnnnny"),
+        ("+a +b -a fork-b -b2", "nnnny"),  # its child is there before the next look
     ],
 )
 def test_the_app_has_exited_when_each_container_was_seen_and_none_is_left(tmp_path, steps, verdicts):
@@ -34,6 +34,8 @@ def test_the_app_has_exited_when_each_container_was_seen_and_none_is_left(tmp_pa
             process(tmp_path, pids[step[1:]], step[1:].rstrip("2"))
         elif step.startswith("-"):
             (tmp_path / str(pids[step[1:]])).rename(tmp_path / f"gone{step}")
+        elif step == "fork-b":
+            (tmp_path / "20").rename(tmp_path / "21")
         elif step == "hide-a":
             (tmp_path / "10" / "mountinfo").unlink()
         seen += "y" if app.have_exited() else "n"

@@ -573,5 +573,5 @@ def test_only_a_keeper_that_holds_spends_time_of_its_stop_on_asking_for_its_pod(
     if not holds:
         ledger.release(ledger.held[0])
     monkeypatch.setattr(ledger, "release_all", limits.append)
-    ledger.stop(PATIENCE)
-    assert limits == [PATIENCE - holds * ledgers.GONE_TIMEOUT]
+    ledger.stop(2 * PATIENCE)
+    assert limits == [2 * PATIENCE - holds * ledgers.GONE_TIMEOUT]
