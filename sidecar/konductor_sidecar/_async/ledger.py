@@ -373,7 +373,10 @@ class AsyncLedger:
             *(partial(self._give_up, each) for each in left),
         ]
         reports = [partial(self._report, *each) for each in self._unreported]
+        held_before = len(self.held)
         outcomes = await all_in_time(seconds, [*releases, *reports, *self._everywhere(presence.leave)])
+        if len(self.held) < held_before:
+            self.save()  # releases save side by side, so an older list may have been written last
         for name, outcome in zip(names, outcomes, strict=False):  # those of the reports come last
             late = "could not be released (no answer in time); its TTL ends it"
             message(f"{name}: {late if isinstance(outcome, TimeoutError) else outcome}")

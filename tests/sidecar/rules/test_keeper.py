@@ -575,3 +575,23 @@ def test_only_a_keeper_that_holds_spends_time_of_its_stop_on_asking_for_its_pod(
     monkeypatch.setattr(ledger, "release_all", limits.append)
     ledger.stop(2 * PATIENCE)
     assert limits == [2 * PATIENCE - holds * ledgers.GONE_TIMEOUT]
+
+
+def test_no_released_lease_stays_listed_when_the_first_release_writes_last(sandbox, monkeypatch):
+    def write_late(grants):
+        if grants:
+            is_first_released.set()
+            assert is_second_written.wait(PATIENCE)
+        write(grants)
+        is_second_written.set()
+
+    def release_second():
+        assert is_first_released.wait(PATIENCE)
+        return release()
+
+    ledger, is_first_released, is_second_written = keeping(sandbox, GPU, LOAD), threading.Event(), threading.Event()
+    write, release = sandbox.volume.write_grants, ledger.held[1].lease.release
+    monkeypatch.setattr(sandbox.volume, "write_grants", write_late)
+    ledger.held[1].lease = SimpleNamespace(release=release_second)
+    ledger.release_all(PATIENCE)
+    assert listed(sandbox) == []
