@@ -17,6 +17,7 @@
 
 -- Semaphore, Lease, Mutex, RWMutex and Once grant permits.
 --@include lib/guests
+--@include lib/pod_notes
 --@include lib/shares
 --@include lib/member_lists
 --@include lib/grace

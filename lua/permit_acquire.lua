@@ -1,7 +1,7 @@
 -- Acquires permits of one object or several, all or nothing. The same call with the same request id keeps a waiter's
 -- place, confirms a grant made while it waited, or repeats the reply. A parked request is always queued first.
 -- Of the options, `client` tells members in one pod or on one host apart; `work` and `time` are those of lib/conflicts;
--- with `hold`, the leases outlast the pod: see lib/holds.
+-- with `hold`, the leases outlast the pod: see lib/holds. `installation` is that of lib/pod_notes.
 -- KEY: object
 -- ARGV: request holder mode priority ttl pod uid node permits (object permits)* (option value)*
 -- REPLY: code next_change_ms object position waiting in_use permits (token expires_in_ms)*, or for a waiter now_ms
@@ -32,6 +32,7 @@
 --@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named
 --@import permits: object_of_key, return_lease
 --@import places: stands_in
+--@import pod_notes: note_pod
 --@import requests: forget_waiter, leave_queue, read_request, wake_followers
 --@import shares: shares
 --@import shortcuts: acquire_shortcut
@@ -57,7 +58,7 @@ local function read_pairs(asked)
     local name = ARGV[i - 1]
     if name == 'time' or name == 'hold' then
       asked[name] = whole(i, name, 0)
-    elseif name == 'client' or name == 'work' then
+    elseif name == 'client' or name == 'work' or name == 'installation' then
       asked[name] = ARGV[i]
     else
       asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
@@ -388,6 +389,7 @@ end
 
 operation('permit_acquire', GROWS, function()
   local asked = read_arguments()
+  note_pod(PREFIX, asked.uid, asked.installation)
   local reply = #asked.items == 1 and grant_at_once(asked)
   if reply then
     return reply

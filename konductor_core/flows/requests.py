@@ -85,6 +85,8 @@ class AcquireRequest:
         if len(objects) > 1:
             self._others = tuple([each.id for each in objects[1:]])
             self._tail += tuple([part for pair in zip(self._others, permits[1:], strict=True) for part in pair])
+        if owner.installation:
+            self._tail += ("installation", owner.installation)
         if client:
             self._tail += ("client", client)
         if job.uid and any(each.kind is Kind.MUTEX for each in objects):

@@ -22,6 +22,8 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
     konductor:{ns}:awaited                zset    absent object that requests wait for -> until when it
                                                   counts as such; TTL 60 s, kept by heartbeats
     konductor:{ns}:alive:<uid>            string  the keeper of that pod runs; TTL 15 s
+    konductor:{ns}:pod:<uid>              string  the installation whose webhook has marked that pod, or whose
+                                                  controller has seen it; TTL 24 h
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
                                                   TTL 60 s, kept by the controller
@@ -211,6 +213,11 @@ def hosts(namespace: str) -> str:
 def alive(namespace: str, uid: str) -> str:
     """Return the key that exists while the keeper of a pod runs."""
     return _of(namespace, f"alive:{uid}")
+
+
+def pod(namespace: str, uid: str) -> str:
+    """Return the key that names the installation of a pod that acquires permits in a namespace."""
+    return _of(namespace, f"pod:{uid}")
 
 
 def gone(namespace: str, uid: str) -> str:

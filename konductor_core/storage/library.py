@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_9ac92fc67a"
+NAME: Final = "konductor_be5040ee2c"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

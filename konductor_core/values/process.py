@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 SERVICE_ACCOUNT_NAMESPACE: Final = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
+INSTALLATION: Final = "KONDUCTOR_INSTALLATION"
+"""The variable with which the webhook marks the pods of its cluster."""
 MOUNTINFO: Final = "/proc/self/mountinfo"
 _POD_MOUNT: Final = re.compile(r"/pods/([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})(?:/|$)")
 _KUBELET_FILES: Final = {"/etc/hosts", "/dev/termination-log"}
@@ -102,12 +104,14 @@ class Owner(NamedTuple):
     """The pod that holds a lease. Its fields are empty outside pods.
 
     There, `within` is the holder of the `koncli exec` that runs this process, if any: it cannot release before that.
+    `installation` is the ID of the installation whose webhook has admitted the pod.
     """
 
     pod: str = ""
     uid: str = ""
     node: str = ""
     within: str = ""
+    installation: str = ""
 
     @property
     def place(self) -> str:
@@ -128,6 +132,7 @@ def owner(env: Mapping[str, str]) -> Owner:
         within="" if pod else _first(env, "KONDUCTOR_WITHIN"),
         uid=_first(env, "KONDUCTOR_POD_UID", "POD_UID") or _mounted_pod_uid(read(MOUNTINFO)),
         node=_first(env, "KONDUCTOR_NODE_NAME", "NODE_NAME"),
+        installation=_first(env, INSTALLATION),
     )
 
 

@@ -5,24 +5,27 @@
 
 --@import journal: HISTORY_LENGTH, announce_at
 --@import member_lists: member_name
+--@import pod_notes: note_pod
 --@export acquire_shortcut, release_shortcut
 
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
 
 -- The options of a request that leave it a common one.
-local HARMLESS = {client = true, time = true, work = true}
+local HARMLESS = {client = true, installation = true, time = true, work = true}
 
--- Returns the client that the options of a request name, or ''; nil if there are other objects or options.
+-- Returns the client that the options of a request name, or '', and the installation; nil if there are other objects
+-- or options.
 local function client_in(args)
-  local client = ''
+  local client, installation = '', nil
   for i = 10, #args, 2 do
     if not HARMLESS[args[i]] or not args[i + 1] or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
       return nil
     end
     client = args[i] == 'client' and args[i + 1] or client
+    installation = args[i] == 'installation' and args[i + 1] or installation
   end
-  return client
+  return client, installation
 end
 
 -- Adds the pod and the client to the hash of a lease, as far as the request names them.
@@ -38,7 +41,7 @@ end
 
 local function acquire_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  local id, holder, asked, client = args[1], args[2], args[5], client_in(args)
+  local id, holder, asked, client, installation = args[1], args[2], args[5], client_in(args)
   if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '0'
     or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
     return nil
@@ -66,6 +69,7 @@ local function acquire_shortcut(meta, args)
   call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
   if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
     note_member(twin, args[6], args[7], args[8], client)
+    note_pod(prefix, args[7], installation)
   end
   call('PEXPIREAT', twin, ends)
   call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,

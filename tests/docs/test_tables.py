@@ -108,7 +108,8 @@ CONTROLLERS = (
     "written",
 )
 """Keys that only the controller writes."""
-OF_POD = AcquireRequest((keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "b"),), (1,), "p", owner=Owner("p", "uid"))
+MARKED = Owner("p", "uid", installation="blue")
+OF_POD = AcquireRequest((keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "b"),), (1,), "p", owner=MARKED)
 
 
 def _look(client: redis.Redis) -> set[str]:

@@ -53,7 +53,7 @@ def step(chance, tokens):
         owner = mostly(("", "", ""), ("pod", "uid", "node"), ("pod", "", ""))
         request, mode = mostly((request, "try"), (request, "wait"), ("pod/uid", "wait"))
         terms = mode, mostly(0, 5, 2000), mostly(-1, -2, 0, 300, "1e3", "1.5"), *owner, mostly(1, 2)
-        return "permit_acquire", target, request, holder, *terms
+        return "permit_acquire", target, request, holder, *terms, *(("installation", "blue") if owner[0] else ())
     token = mostly(tokens.get((target, holder), ""), "", "7")
     if verb == "release":
         return "permit_release", target, request, holder, token, mostly("released", "force-released"), mostly("", "by")

@@ -1,5 +1,5 @@
-#!lua name=konductor_9ac92fc67a
-local LIBRARY = 'konductor_9ac92fc67a'
+#!lua name=konductor_be5040ee2c
+local LIBRARY = 'konductor_be5040ee2c'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -845,6 +845,15 @@ local function is_uninvited(holder)
   return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
 end
 lib.guests = {copy_pod=copy_pod, is_uninvited=is_uninvited, pod_fields=pod_fields}
+end
+do
+local POD_NOTE_TTL = '86400000' -- flows/pod_notes.py has the same
+local function note_pod(prefix, uid, installation)
+  if installation and uid ~= '' then
+    try('SET', prefix .. 'pod:' .. uid, installation, 'PX', POD_NOTE_TTL)
+  end
+end
+lib.pod_notes = {note_pod=note_pod}
 end
 do
 local set = lib.journal.set
@@ -2717,18 +2726,20 @@ end
 do
 local HISTORY_LENGTH, announce_at = lib.journal.HISTORY_LENGTH, lib.journal.announce_at
 local member_name = lib.member_lists.member_name
+local note_pod = lib.pod_notes.note_pod
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
-local HARMLESS = {client = true, time = true, work = true}
+local HARMLESS = {client = true, installation = true, time = true, work = true}
 local function client_in(args)
-  local client = ''
+  local client, installation = '', nil
   for i = 10, #args, 2 do
     if not HARMLESS[args[i]] or not args[i + 1] or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
       return nil
     end
     client = args[i] == 'client' and args[i + 1] or client
+    installation = args[i] == 'installation' and args[i + 1] or installation
   end
-  return client
+  return client, installation
 end
 local function note_member(twin, pod, uid, node, client)
   local fields = {}
@@ -2741,7 +2752,7 @@ local function note_member(twin, pod, uid, node, client)
 end
 local function acquire_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  local id, holder, asked, client = args[1], args[2], args[5], client_in(args)
+  local id, holder, asked, client, installation = args[1], args[2], args[5], client_in(args)
   if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '0'
     or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
     return nil
@@ -2769,6 +2780,7 @@ local function acquire_shortcut(meta, args)
   call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
   if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
     note_member(twin, args[6], args[7], args[8], client)
+    note_pod(prefix, args[7], installation)
   end
   call('PEXPIREAT', twin, ends)
   call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
@@ -3645,6 +3657,7 @@ local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_la
   lib.permits.head_of, lib.permits.in_use, lib.permits.is_too_large, lib.permits.object_named
 local object_of_key, return_lease = lib.permits.object_of_key, lib.permits.return_lease
 local stands_in = lib.places.stands_in
+local note_pod = lib.pod_notes.note_pod
 local forget_waiter, leave_queue, read_request, wake_followers = lib.requests.forget_waiter,
   lib.requests.leave_queue, lib.requests.read_request, lib.requests.wake_followers
 local shares = lib.shares.shares
@@ -3666,7 +3679,7 @@ local function read_pairs(asked)
     local name = ARGV[i - 1]
     if name == 'time' or name == 'hold' then
       asked[name] = whole(i, name, 0)
-    elseif name == 'client' or name == 'work' then
+    elseif name == 'client' or name == 'work' or name == 'installation' then
       asked[name] = ARGV[i]
     else
       asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
@@ -3960,6 +3973,7 @@ local function granted(asked, object)
 end
 operation('permit_acquire', GROWS, function()
   local asked = read_arguments()
+  note_pod(PREFIX, asked.uid, asked.installation)
   local reply = #asked.items == 1 and grant_at_once(asked)
   if reply then
     return reply

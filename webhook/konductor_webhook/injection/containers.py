@@ -86,7 +86,7 @@ class Defaults:
     `namespace` is the metadata of the pod's namespace, empty if unknown, and `limits` has its limits for containers.
     `wait_mode` applies to pods that name none. `windows` names semaphores of the namespace that have a window.
     `connect` chooses the containers that get the connection in pods that name none. `pod_variables` are the variables
-    without Konductor's prefix that containers get.
+    without Konductor's prefix that containers get. `installation` is the ID of this cluster, empty if unknown.
     """
 
     image: str
@@ -101,6 +101,7 @@ class Defaults:
     windows: frozenset[str] = frozenset()
     connect: Literal["all", "detected"] = "all"
     pod_variables: tuple[str, ...] = POD_VARIABLES
+    installation: str = ""
 
 
 def container_name(verb: str, each: Target) -> str:

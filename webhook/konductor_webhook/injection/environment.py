@@ -23,6 +23,7 @@ from konductor_core.pods.annotations import (
 )
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.values.participants import VARIABLES, participant_of
+from konductor_core.values.process import INSTALLATION
 from konductor_core.values.shapes import items, mapping, named, text, words
 
 if TYPE_CHECKING:
@@ -129,9 +130,13 @@ def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
     return {WORK: job.work or job_name or job_uid, **({POOL: "true"} if is_pool else {})}
 
 
-def environment(metadata: Json, wanted: Coordination, job: PodJob = NO_JOB) -> list[tuple[dict[str, Any], ...]]:
+def environment(
+    metadata: Json, wanted: Coordination, job: PodJob = NO_JOB, installation: str = ""
+) -> list[tuple[dict[str, Any], ...]]:
     """Return the variables for all containers of a pod with its `work_annotations`, in groups of `with_missing`."""
     groups = [(variable,) for variable in _IDENTITY]
+    if installation:
+        groups.append(({"name": INSTALLATION, "value": installation},))
     if wanted.holder is not None:
         groups.append(({"name": "KONDUCTOR_HOLDER", "value": PLACEHOLDER.sub(r"$(KONDUCTOR_\1)", wanted.holder)},))
     if wanted.run:
@@ -211,9 +216,12 @@ def uses_redis(container: Json, wanted: Coordination, added: Collection[str], pa
 def with_missing(container: Json, groups: Sequence[tuple[dict[str, Any], ...]], path: str) -> Json:
     """Return the container with the missing variables after its own.
 
-    A container that sets the last variable of a group gets none of that group.
+    A container that sets the last variable of a group gets none of that group. Only the ID of the installation is
+    replaced: a pod from a backup has that of another cluster.
     """
-    own = named(container, "env", path)
+    given = named(container, "env", path)
+    marks = {INSTALLATION: group[0] for group in groups if group[0]["name"] == INSTALLATION}
+    own = [marks.get(variable["name"], variable) for variable in given]
     names = {variable["name"] for variable in own}
     missing = [
         variable
@@ -222,4 +230,4 @@ def with_missing(container: Json, groups: Sequence[tuple[dict[str, Any], ...]], 
         for variable in group
         if variable["name"] not in names
     ]
-    return {**container, "env": [*own, *missing]} if missing else container
+    return {**container, "env": [*own, *missing]} if missing or own != list(given) else container

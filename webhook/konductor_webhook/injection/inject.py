@@ -132,7 +132,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         raise InvalidInput(f"the pod has no arrival ID yet: {job.scheduled}")
     plain = {name: value for name, value in plain.items() if name not in {WORK, POOL, STOPPED}}
     plain |= work_annotations(metadata, job)
-    variables = environment({**metadata, "annotations": plain}, wanted, job)
+    variables = environment({**metadata, "annotations": plain}, wanted, job, defaults.installation)
     connected = _with_variables(spec, wanted, variables, defaults)
     if not wanted.asks:
         warned = tuple(f"konductor: {each}" for each in (*unknown_containers(wanted, spec), *starved(spec)))

@@ -17,6 +17,7 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from konductor_core.errors import InvalidInput, KonductorError
+from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.shapes import mapping
 from konductor_webhook.admit import gate_search, is_new_pod, mutate, validate
 from konductor_webhook.injection.environment import PodJob
@@ -149,6 +150,7 @@ class Server:
         if self.jobs is not None:
             with suppress(InvalidInput):  # `mutate` reports a malformed pod
                 job = await self.jobs.of(request.namespace, request.object)
+        await self._read_installation()
         defaults = await self._with_limits(request)
         if self.objects is not None:
             with suppress(InvalidInput):
@@ -161,6 +163,17 @@ class Server:
             except InvalidInput as error:
                 return Verdict(refusal=error.message)
         return verdict
+
+    async def _read_installation(self) -> None:
+        """Read the ID of this cluster, which never changes. A pod without it counts once a controller has seen it."""
+        if self.defaults.installation or self.namespaces is None:
+            return
+        try:
+            namespace = await self.namespaces(ID_NAMESPACE)
+        except ApiError as error:
+            log.warning("namespace %s: %s; a pod is admitted without the ID of this cluster", ID_NAMESPACE, error)
+            return
+        self.defaults = replace(self.defaults, installation=mapping(namespace or {}, "metadata").get("uid", ""))
 
     async def _with_limits(self, request: Request) -> Defaults:
         """Return the defaults with the limits of the request's namespace.

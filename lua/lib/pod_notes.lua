@@ -1,0 +1,12 @@
+-- Notes which installation's webhook has marked a pod. A controller ends leases only for the pods of its own cluster.
+
+--@export note_pod
+
+local POD_NOTE_TTL = '86400000' -- flows/pod_notes.py has the same
+
+-- `prefix` is the beginning of the namespace's keys. A full server may refuse the note: the lease then has its TTL.
+local function note_pod(prefix, uid, installation)
+  if installation and uid ~= '' then
+    try('SET', prefix .. 'pod:' .. uid, installation, 'PX', POD_NOTE_TTL)
+  end
+end
