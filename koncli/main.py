@@ -10,6 +10,7 @@ import signal
 import sys
 from types import FrameType
 
+from koncli.environment import restore_locale
 from koncli.terminated import TerminatedError, end_on
 
 
@@ -70,6 +71,7 @@ def main() -> int:
     gc.set_threshold(100_000)
     try:
         _listen_to_signals()
+        restore_locale()
         # kubectl calls this name for the completions of its plugin.
         if sys.argv[0].endswith("kubectl_complete-konductor"):
             from koncli.root import complete

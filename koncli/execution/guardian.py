@@ -23,6 +23,7 @@ import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from koncli.environment import restore_locale
 from koncli.execution import processes
 from konductor_core.values.clock import boottime
 
@@ -272,6 +273,7 @@ def become_guardian(channel: Channel, command: Program, blocked: Iterable[int]) 
 
 def main(settings: str, path: str, *argv: str) -> NoReturn:
     """Be the guardian that `become_guardian` has started."""
+    restore_locale()
     descriptor, ignored, blocked = json.loads(settings)
     guard(Channel(socket.socket(fileno=descriptor)), processes.Program(path, argv, ignored=frozenset(ignored)), blocked)
 

@@ -30,6 +30,7 @@ _MAIN_MODULES: Final = {"koncli": "koncli.main", "konductor-sidecar": "konductor
 _READ_AT_START: Final = {
     "LANG": "C.UTF-8",
     "LC_ALL": None,
+    "LC_CTYPE": None,
     "PYTHONIOENCODING": None,
     "PYTHONPATH": os.environ.get("PYTHONPATH", ""),
 }

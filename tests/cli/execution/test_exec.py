@@ -91,6 +91,28 @@ def test_the_command_runs_under_a_lease_and_finds_it_in_its_environment(s: Cli) 
     assert s.k.semaphore("s").status().in_use == 0
 
 
+@pytest.mark.parametrize(
+    "verb, locale",
+    [
+        (HOLD, {}),
+        (HOLD, {b"LC_CTYPE": b"C"}),
+        (HOLD, {b"LC_CTYPE": b""}),
+        (HOLD, {b"LC_CTYPE": b"C.UTF-8"}),
+        (HOLD, {b"LANG": b"xx_XX.missing", b"PYTHONUTF8": b"0"}),
+        (HOLD, {b"LC_ALL": b"C", b"PYTHONUTF8": b"0"}),
+        (("once", "run", "o"), {}),
+    ],
+)
+@pytest.mark.extended(after=1)
+def test_the_command_gets_the_callers_variables_and_only_konductors_besides(s: Cli, verb, locale) -> None:
+    s.k.once("o").define()
+    given = {name.encode(): text.encode() for name, text in s.env.items() if not name.startswith(("LANG", "LC_"))}
+    given |= locale | {b"LATIN": b"M\xfcller", b"odd.name-\xc3\xbc": b"a=b\nc", b"EMPTY": b""}
+    done = subprocess.run([KONCLI, *verb, "--", "env", "-0"], env=given, cwd=s.cwd, capture_output=True, check=True)
+    got = dict(entry.split(b"=", 1) for entry in done.stdout.split(b"\0")[:-1])
+    assert {name for name, _ in got.items() ^ given.items() if not name.startswith(b"KONDUCTOR_")} == set()
+
+
 def test_permits_are_named_behind_the_semaphore(s: Cli) -> None:
     s.k.semaphore("s").define(3)
     done = s.ok("exec", "--semaphore", "s=2", "--", "koncli", "semaphore", "status", "s", "-o", "json")
