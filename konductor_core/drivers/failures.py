@@ -64,6 +64,10 @@ class NoMasterError(exceptions.ConnectionError):
         self.problems = problems
 
 
+class HiddenMasterError(exceptions.ConnectionError):
+    """A Sentinel has promoted a replica, and does not tell this user which one."""
+
+
 def no_answer() -> RedisError:
     """Return the error for a deadline that has passed."""
     return exceptions.TimeoutError("timed out")
@@ -334,6 +338,12 @@ def _no_master(problems: list[RedisError], url: RedisUrl) -> _Kind:
     """Return the failure of all Sentinels."""
     if any(isinstance(problem, AuthenticationError) for problem in problems):
         return _Kind("has Sentinels that refuse the password, or the lack of one", "set KONDUCTOR_SENTINEL_PASSWORD")
+    if any(isinstance(problem, HiddenMasterError) for problem in problems):
+        return _Kind(
+            "is in a failover, and no Sentinel names the new master to this user yet",
+            "wait until the replicas follow it, or allow the Sentinels' user +sentinel|get-master-addr-by-name",
+            passing=True,
+        )
     if len(problems) >= len(url.hosts):
         return _Kind(
             "has no Sentinel that answers", "are they running there, with TLS if the URL says so?", passing=True

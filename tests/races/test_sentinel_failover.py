@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 
 import pytest
 import redis
@@ -11,6 +12,7 @@ from konductor_core import AsyncKonductor, Konductor, WouldBlock
 from konductor_core.drivers.threads.runtime import Flag
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
+from konductor_core.values.durations import HOUR
 from tests.support.sentinels import SERVICE, SentinelSet
 from tests.support.servers import PATIENCE, until
 
@@ -65,7 +67,7 @@ def lock(request, sentinels):
 
 def subscribers(sentinels):
     with sentinels.sentinel.client(decode_responses=True) as client:
-        return sum(each["sub"] == "1" for each in client.client_list())
+        return sum(each["sub"] != "0" for each in client.client_list())
 
 
 def never_demoted(master):
@@ -152,3 +154,87 @@ def test_a_sentinel_that_is_cut_off_with_a_former_master_is_passed_over(sentinel
     url = sentinels.url.replace("://", f"://127.0.0.1:{stale.port},")
     with Konductor(existing if is_existing else url, namespace="races") as k:
         assert k.mutex("m").lock(timeout=PATIENCE).token
+
+
+NARROW_RULE = "resetchannels -@all +ping +subscribe +client|setname +sentinel|masters &+switch-master"
+"""What the manual of earlier releases allows a Sentinel's user."""
+
+
+@pytest.fixture
+def slow(tmp_path):
+    """Servers whose failover does not end: the second replica neither follows the new master, nor counts as down."""
+    with SentinelSet("valkey", tmp_path, replicas=2) as made:
+        with made.sentinel.client() as client:
+            client.execute_command(
+                "SENTINEL", "SET", SERVICE, "failover-timeout", HOUR, "down-after-milliseconds", HOUR
+            )
+            client.execute_command("ACL", "SETUSER", "narrow", "on", ">secret", *NARROW_RULE.split())
+        lagging = never_demoted(made.replicas[0])
+        with lagging.client() as client:
+            client.config_set("replica-priority", 1000)
+            client.client_kill_filter(_type="normal")  # the Sentinel connects again, and reads the priority
+        until(lambda: priorities(made) == {100, 1000}, "the Sentinel knows which replica to promote")
+        with Konductor(made.url, namespace="races") as k:
+            k.mutex("m").define()
+        never_demoted(made.master)
+        yield made
+
+
+def priorities(sentinels):
+    with sentinels.sentinel.client() as client:
+        return {int(replica["slave-priority"]) for replica in client.sentinel_slaves(SERVICE)}
+
+
+def narrow_client(url):
+    flags = {"redis_url": url, "namespace": "races", "sentinel_username": "narrow", "sentinel_password": "secret"}
+    return Konductor(settings=Settings.load(flags | {"call_timeout_ms": "4s"}))
+
+
+@pytest.mark.parametrize("is_asyncio", [False, True])
+@pytest.mark.extended
+def test_clients_follow_the_promotion_while_a_slow_replica_delays_the_announcement(slow, is_asyncio):
+    former = slow.master
+    with ExitStack() as stack:
+        if is_asyncio:
+            lock = stack.enter_context(closing(Tasks(slow.url))).lock
+        else:
+            lock = stack.enter_context(Konductor(slow.url, namespace="races")).mutex("m").lock
+        lock(ttl="1s")
+        until(lambda: subscribers(slow), "the client listens")
+        slow.failover()
+        until(lambda: not callers(former), "the client has left the former master")
+        with Konductor(slow.url, namespace="races") as new, new.mutex("m").lock(), pytest.raises(WouldBlock):
+            lock(timeout=0)
+        assert not callers(former)
+
+
+@pytest.mark.extended
+def test_a_user_that_may_only_list_masters_leaves_the_former_one_and_takes_the_word_of_another_sentinel(
+    slow, fresh_server
+):
+    former = slow.master
+    watch = {"sentinel": f"monitor {SERVICE} 127.0.0.1 {former.port} 2", "user": f"narrow on >secret {NARROW_RULE}"}
+    other = fresh_server("valkey", sentinel=True, options=watch)
+    with narrow_client(slow.url) as alone, narrow_client(slow.url.replace("/k", f",127.0.0.1:{other.port}/k")) as k:
+        for client in (alone, k):
+            client.mutex("m").status()
+        until(lambda: subscribers(slow) == 2, "both listen to the Sentinel that will lead")
+        slow.failover()
+        until(lambda: not callers(former), "both have left the former master")
+        with pytest.raises(Unavailable, match="failover") as refused:
+            alone.mutex("m").lock(timeout=0)
+        assert "+sentinel|get-master-addr-by-name" in refused.value.hint
+        with k.mutex("m").lock(timeout=PATIENCE):
+            assert callers(slow.master)
+            assert not callers(former)
+
+
+@pytest.mark.extended
+def test_a_sentinel_that_has_not_heard_of_the_promotion_is_passed_over(slow, fresh_server):
+    former = fresh_server("valkey", tcp=True)  # a server apart: Sentinels hear of each other through those they share
+    watch = {"sentinel": f"monitor {SERVICE} 127.0.0.1 {former.port} 2", "user": f"narrow on >secret {NARROW_RULE}"}
+    deaf = fresh_server("valkey", sentinel=True, options=watch)
+    slow.failover()
+    url = slow.url.replace("/k", f",127.0.0.1:{deaf.port}/k")
+    with narrow_client(url) as k, pytest.raises(Unavailable, match="failover"):
+        k.objects()

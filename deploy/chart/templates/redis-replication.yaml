@@ -90,7 +90,7 @@ protected-mode no
 maxclients {{ int .Values.redis.maxclients }}
 tcp-keepalive 60
 # Clients can only find the master, and need no password for that.
-user default on nopass resetchannels &+switch-master -@all +client|setname +ping +subscribe +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters
+user default on nopass resetchannels &+switch-master &+promoted-slave -@all +client|setname +ping +subscribe +sentinel|ckquorum +sentinel|get-master-addr-by-name +sentinel|master +sentinel|masters
 sentinel sentinel-user replication
 sentinel auth-user konductor replication
 sentinel resolve-hostnames yes

@@ -2,6 +2,10 @@
 
 After a planned failover the former master accepts writes for some seconds more, and a lost one does not close its
 connections. So a client subscribes to the announcements of one Sentinel. Only that connection stays open.
+
+The Sentinel that leads a failover announces `+switch-master` and updates SENTINEL MASTERS only when all replicas follow
+the new master, which may take minutes. Until then, only `+promoted-slave` and GET-MASTER-ADDR-BY-NAME tell of it. A
+user may lack both rights: it then polls SENTINEL MASTERS on a second connection, and asks the other Sentinels.
 """
 
 from __future__ import annotations
@@ -12,9 +16,9 @@ from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 import redis
-from redis.exceptions import RedisError
+from redis.exceptions import RedisError, ResponseError
 
-from konductor_core.drivers.failures import NoMasterError
+from konductor_core.drivers.failures import HiddenMasterError, NoMasterError
 from konductor_core.drivers.tasks.connection import AsyncConnection
 from konductor_core.drivers.tasks.runtime import AsyncBackground, AsyncFlag
 from konductor_core.drivers.topology.sentinels import SentinelList
@@ -31,6 +35,9 @@ QUIET: Final = 3.0
 FIRST_PAUSE: Final = 0.3
 PAUSE: Final = 1.0
 """Seconds before the first subscription, which a short command does not need, and before each later one."""
+POLL: Final = 1.0
+"""Seconds between two checks for a promotion, by a user that may not subscribe to promotions."""
+MASTERS: Final = ("SENTINEL", "MASTERS")
 
 
 class AsyncSentinels(SentinelList):
@@ -53,11 +60,22 @@ class AsyncSentinels(SentinelList):
             self.rotate()
         for host in hosts:
             try:
-                if master := self._master_in(host, await self.ask(host, "SENTINEL", "MASTERS")):
+                reply = await self.ask(host, *MASTERS)
+                promoted = await self._promoted_by(host) if self._note_promotion(reply) else None
+                if master := self._master_in(host, reply, promoted):
                     return master
             except RedisError as error:
                 problems.append(error)
         raise NoMasterError(problems)
+
+    async def _promoted_by(self, host: Address) -> Address:
+        """Return the replica that a Sentinel has promoted. Raises `RedisError`."""
+        reply = None
+        with suppress(ResponseError):  # not every user may ask
+            reply = await self.ask(host, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", self.service)
+        if not reply:
+            raise HiddenMasterError("a Sentinel has promoted a replica, and does not name it")
+        return self._address(*reply)
 
     async def ask(self, host: Address, *words: str) -> Any:  # noqa: ANN401 - any reply
         """Return the reply of one Sentinel to a command. Raises `RedisError`."""
@@ -68,9 +86,10 @@ class AsyncSentinels(SentinelList):
         finally:
             connection.close()
 
-    def listen(self, follow: Callable[[Address], None]) -> None:
+    def listen(self, follow: Callable[[Address | None], None]) -> None:
         """Call a method with the master whenever that may have changed, until `close` or the end of its object.
 
+        The method gets None if the master was replaced, and no Sentinel names the new one.
         Where no thread can start, the client leaves a former master at its first refusal.
         """
         if not self._is_listening:
@@ -84,29 +103,47 @@ class AsyncSentinels(SentinelList):
         if self._subscription:
             self._subscription.shut_down()
 
-    async def _listen(self, follow: weakref.WeakMethod[Callable[[Address], None]]) -> None:
+    async def _listen(self, follow: weakref.WeakMethod[Callable[[Address | None], None]]) -> None:
         pause = FIRST_PAUSE
         while not await self._closed.wait(pause) and follow():
             host, pause = self.hosts[0], PAUSE
             self._subscription = connection = AsyncConnection(self._options, host)
+            polled: AsyncConnection | None = None
             try:
                 await connection.open(inf)
                 await connection.exchange(("SUBSCRIBE", "+switch-master"))
+                try:
+                    await connection.exchange(("SUBSCRIBE", "+promoted-slave"))
+                except ResponseError:
+                    polled = AsyncConnection(self._options, host)
+                    await polled.open(inf)
                 await self._tell(follow)
                 while not self._closed.is_set() and follow():
-                    try:
-                        reply = await connection.read(QUIET)
-                    except redis.TimeoutError:
-                        reply = await connection.exchange(("PING",))
-                    if self._hear(host, reply):
+                    if await self._has_news(host, connection, polled):
                         await self._tell(follow)
             except RedisError:
                 self.hosts = sorted(self.hosts, key=host.__eq__)
                 await self._tell(follow)
             finally:
                 connection.close()
+                if polled:
+                    polled.close()
 
-    async def _tell(self, follow: weakref.WeakMethod[Callable[[Address], None]]) -> None:
-        with suppress(RedisError):  # no master yet
-            if not self._closed.is_set() and (method := follow()):
-                method(await self.master(is_patient=True))
+    async def _has_news(self, host: Address, subscription: AsyncConnection, polled: AsyncConnection | None) -> bool:
+        """Wait a moment for a message; return whether the Sentinel knows a new master. Raises `RedisError`."""
+        try:
+            reply = await subscription.read(POLL if polled else QUIET)
+        except redis.TimeoutError:
+            reply = await subscription.exchange(("PING",))
+        if self._hear(host, reply):
+            return True
+        return polled is not None and self._note_promotion(await polled.exchange(MASTERS))
+
+    async def _tell(self, follow: weakref.WeakMethod[Callable[[Address | None], None]]) -> None:
+        if self._closed.is_set() or not (method := follow()):
+            return
+        try:
+            method(await self.master(is_patient=True))
+        except RedisError:  # no master yet
+            if self._named is None:
+                method(None)

@@ -166,8 +166,8 @@ class Lender(Generic[C]):
         self.options, self._target, self._master = options, target, None
         self.leave(self.term)
 
-    def follow(self, master: Address) -> None:
-        """Note the master that Sentinels name. If it is a new one, end all other connections, also those in use."""
+    def follow(self, master: Address | None) -> None:
+        """Note the master that Sentinels name. If it is a new one, or none, end all other connections, even in use."""
         former, self._master = self._master, master
         if former not in {None, master}:
             self.leave(self.term)

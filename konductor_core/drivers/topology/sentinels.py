@@ -19,6 +19,8 @@ FAILOVER: Final = 15.0
 """Seconds for which calls are retried while a failover may be in progress."""
 TIMEOUT: Final = 2.0
 """Seconds after which the next Sentinel is asked."""
+_PROMOTED: Final = ("reconf_slaves", "update_config")
+"""The states of a failover in which a replica is the master already, while SENTINEL MASTERS names the former one."""
 
 
 def _fields(reply: list[Any]) -> dict[str, Any]:
@@ -40,6 +42,11 @@ class SentinelList:
         self._options = options
         self._switched: dict[Address, Address] = {}
         self._switched_until = 0.0
+        self._named: Address | None = None
+        """The master that was named last; None once it is known to be replaced."""
+        self._promoted_epoch = 0
+        self._promoted_until = 0.0
+        """Until when to pass over Sentinels with an earlier epoch. Not for ever: new Sentinels begin at 0."""
 
     def close(self) -> None:
         """End the subscription for good."""
@@ -58,28 +65,63 @@ class SentinelList:
 
     def _hear(self, host: Address, reply: list[str]) -> bool:
         """Note a message of a subscription, and return whether it announces a new master of the service."""
-        words = reply[-1].split(" ")
-        if reply[0] != "message" or len(words) != 5 or words[0] != self.service:
+        if reply[0] != "message":
             return False
-        self._switched = {(words[1], int(words[2])): (words[3], int(words[4]))}
-        self._switched_until = boottime() + FAILOVER
+        channel, words = reply[1], reply[2].split(" ")
+        if channel == "+promoted-slave":  # slave NAME HOST PORT @ SERVICE HOST PORT
+            if words[5:6] != [self.service]:
+                return False
+        elif len(words) == 5 and words[0] == self.service:
+            self._switched = {(words[1], int(words[2])): (words[3], int(words[4]))}
+            self._switched_until = boottime() + FAILOVER
+        else:
+            return False
         self.hosts = sorted(self.hosts, key=host.__ne__)
         return True
 
-    def _master_in(self, host: Address, reply: list[list[Any]]) -> Address | None:
-        """Return the healthy master in a Sentinel's reply to SENTINEL MASTERS, or its announced successor.
+    def _service_in(self, reply: list[list[Any]]) -> dict[str, Any] | None:
+        """Return the service's entry in a reply to SENTINEL MASTERS.
 
-        Sentinels switch one after the other. A URL that names no service, as Celery's do, means the only one.
+        A URL that names no service, as Celery's do, means the only one.
         """
-        masters = {fields["name"]: fields for fields in map(_fields, reply)}
-        if not self.service and len(masters) == 1:
-            [self.service] = masters
-        if (fields := masters.get(self.service)) is None:
+        services = {fields["name"]: fields for fields in map(_fields, reply)}
+        if not self.service and len(services) == 1:
+            [self.service] = services
+        if self.service in services:
+            self.patience = FAILOVER
+        return services.get(self.service)
+
+    def _note_promotion(self, reply: list[list[Any]]) -> bool:
+        """Return whether a reply to SENTINEL MASTERS names a master that its Sentinel has replaced, and note that."""
+        service = self._service_in(reply)
+        if service is None or service.get("failover-state") not in _PROMOTED:
+            return False
+        self._promoted_epoch, self._promoted_until = int(service["config-epoch"]), boottime() + FAILOVER
+        self._switched = {}  # this failover may undo the one that was announced before
+        if self._named == self._address(service["ip"], service["port"]):
+            self._named = None
+        return True
+
+    def _master_in(self, host: Address, reply: list[list[Any]], promoted: Address | None) -> Address | None:
+        """Return the healthy master in a Sentinel's reply to SENTINEL MASTERS, or its successor.
+
+        The successor is the replica that this Sentinel has `promoted`, or the one that another has announced: Sentinels
+        switch one after the other.
+        """
+        service = self._service_in(reply)
+        if service is None or int(service["num-other-sentinels"]) < self._options.min_other_sentinels:
             return None
-        self.patience = FAILOVER
-        is_down = {"s_down", "o_down"}.intersection(fields["flags"].split(","))
-        if is_down or int(fields["num-other-sentinels"]) < self._options.min_other_sentinels:
+        if boottime() < self._promoted_until and int(service["config-epoch"]) < self._promoted_epoch:
+            return None
+        is_down = {"s_down", "o_down"}.intersection(service["flags"].split(","))
+        if is_down and not promoted:
             return None
         self.hosts = sorted(self.hosts, key=host.__ne__)
-        master = (self._options.master_host or fields["ip"], int(fields["port"]))
-        return self._switched.get(master, master) if boottime() < self._switched_until else master
+        master = promoted or self._address(service["ip"], service["port"])
+        if boottime() < self._switched_until:
+            master = self._switched.get(master, master)
+        self._named = master
+        return master
+
+    def _address(self, ip: str, port: str) -> Address:
+        return (self._options.master_host or ip, int(port))
