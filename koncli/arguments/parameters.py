@@ -212,7 +212,7 @@ grace_option = click.option(
     "--grace",
     type=DURATION,
     metavar="DURATION",
-    help="Time between SIGTERM and SIGKILL for the command if the lease is lost: 10s, at most a third of the TTL.",
+    help="Time between SIGTERM and SIGKILL when koncli ends the command: 10s, at most a third of the TTL.",
 )
 command_argument = click.argument("command", nargs=-1, required=True, metavar="COMMAND [ARGUMENT]...")
 run_holder_option = click.option(

@@ -112,11 +112,14 @@ def exec_(app: App, /, **options: Any) -> None:  # noqa: ANN401 - the arguments 
     SIGKILL before the first lease ends. The exit code is 6 then. This also holds if koncli itself is killed or stopped.
     Ctrl-Z stops the renewal: continue the command before the TTL ends, or it is killed.
 
-    At a mutex with --on-conflict, a request that is superseded exits 7. Under Replace, a command that runs gets SIGTERM
-    then, and keeps its leases until it has ended.
+    At a mutex with --on-conflict, a request that is superseded exits 7. Under Replace, a command that runs and all
+    processes it started get SIGTERM then, and the leases last until all have ended. With --grace, SIGKILL follows after
+    that time. Without it, the command may take any time, and what it leaves behind is killed after the default grace.
+    A command that exits after koncli got TERM leaves no process behind either.
 
-    The environment of the command has KONDUCTOR_TOKEN (the fencing token), KONDUCTOR_HOLDER, KONDUCTOR_NAMESPACE and
-    KONDUCTOR_LEASE_TTL. The name of the object is in KONDUCTOR_LEASE_SEMAPHORE, _LEASE, _MUTEX or _RWMUTEX. A semaphore
+    The command gets the caller's environment, and KONDUCTOR_TOKEN (the fencing token), KONDUCTOR_HOLDER,
+    KONDUCTOR_NAMESPACE and KONDUCTOR_LEASE_TTL.
+    The name of the object is in KONDUCTOR_LEASE_SEMAPHORE, _LEASE, _MUTEX or _RWMUTEX. A semaphore
     adds KONDUCTOR_LEASE_PERMITS, an RWMutex KONDUCTOR_LEASE_MODE. KONDUCTOR_TOKENS has the token of each object, like
     'mutex/index=1795431284413286 semaphore/gpu=1795431284413287'. With several objects, KONDUCTOR_TOKEN is empty.
     KONDUCTOR_SLOT has the names of its slots, separated by spaces, and KONDUCTOR_SLOTS those of each semaphore, like

@@ -4,6 +4,9 @@ The guardian knows when the lease ends. If Redis is away, or koncli is stopped, 
 enough that KILL, after the grace, still comes before the TTL is over. It adopts the command's orphans, so no descendant
 escapes. Ctrl-Z does not stop it: a command that stays stopped until its lease ends is killed.
 
+A command that was told to stop, by a loss, a newer holder or TERM, leaves no process behind, however it exits. Nor
+does one that a signal has ended.
+
 koncli, the guardian and the command share a process group, so a terminal treats the command as if it had been started
 alone. The kernel delivers a signal to a whole group, as Ctrl-C does, to its newest members first: when koncli reports a
 signal, the guardian has its own copy already if the command got one. Only other signals are passed on.
@@ -61,13 +64,14 @@ class Channel:
         {"until": moment}      the lease was renewed: its end by the boot clock, null without end
         {"signal": number}     koncli got this signal
         {"lost": true}         the lease is lost: end the command
+        {"replaced": true, "kill": bool}
+            a newer holder waits: end the command. Without `kill`, the grace begins when the command itself has ended
     and the guardian
         {"started": true}
         {"failed": number}     the command could not be executed: the errno
         {"ending": seconds}    TERM was sent, KILL follows after this time
-        {"ended": code, "signal": number, "killed": bool, "stopped": bool, "lost": bool, "left": n}
-            the command has ended, with everything below it if the lease was lost or a signal ended it; `stopped` if it
-            was stopped when it was killed; `left` processes still run
+        {"ended": code, "signal": number, "killed": bool, "stopped": bool, "lost": bool, "replaced": bool, "left": n}
+            the command has ended; `stopped` if it was stopped when it was killed; `left` processes still run
     """
 
     def __init__(self, end: socket.socket) -> None:
@@ -113,7 +117,11 @@ class Guardian:
         self.grace = self.margin = 0.0
         self.kill_at = math.inf
         self.ending = self.lost = self.killed = self.killed_stopped = False
-        self.left = 0
+        self.replaced = False
+        self.got_term = False
+        """True once koncli or its process group got TERM, as when the controller deletes the pod."""
+        self.terminated: set[int] = set()
+        """The processes to which the guardian has sent TERM: a second one could interrupt their clean-up."""
         self.own_signals: dict[int, float] = {}
         """Signals that the guardian got and koncli has not reported yet → when."""
         self.group_ended = -math.inf
@@ -166,12 +174,14 @@ class Guardian:
     def _is_over(self) -> bool:
         """Return whether the command has ended, and everything that must end with it."""
         if self.killed:
-            return True
+            # A process of another user survives the kill. The newer holder must wait for it, while the lease lasts.
+            return self.lost or not self.replaced or not self.command.has_children
         if self.command.status is None:
             return False
         if not self.command.has_children:
             return True
-        if not self.ending and self.command.ended_by is not None:
+        was_told_to_stop = self.replaced or self.got_term or self.command.ended_by is not None
+        if was_told_to_stop and not self.ending:
             self._end(lost=False)
         return not self.ending
 
@@ -183,15 +193,24 @@ class Guardian:
         self.kill_at = min(self.kill_at, now + seconds)
         if lost:
             self.channel.send({"ending": seconds})
-        if not self.command.stopped and (lost or now - self.group_ended > self.grace):
-            for pid in self.command.below():
-                processes.send(pid, signal.SIGTERM)
+        if not self.command.stopped:
+            group_knows = not lost and not self.replaced and now - self.group_ended <= self.grace
+            self._terminate(spare_group=group_knows)
+
+    def _terminate(self, *, spare_group: bool = False) -> None:
+        """Send TERM once to each process below; with `spare_group` only to those outside of this process group."""
+        for pid in self.command.below():
+            if pid in self.terminated or (spare_group and processes.is_in_own_group(pid)):
+                continue
+            self.terminated.add(pid)
+            processes.send(pid, signal.SIGTERM)
 
     def _kill(self) -> None:
-        self.lost = self.lost or not self.ending
-        self.killed = True
+        # Without an earlier order, or for what has survived a kill, the cause is the end of the lease.
+        self.lost = self.lost or not self.ending or self.killed
+        self.killed, self.kill_at = True, math.inf
         self.killed_stopped = self.command.stopped
-        self.left = self.command.kill()
+        self.command.kill()
 
     def _report(self) -> None:
         self.channel.send(
@@ -201,7 +220,8 @@ class Guardian:
                 "killed": self.killed,
                 "stopped": self.killed_stopped,
                 "lost": self.lost,
-                "left": self.left or (len(self.command.below()) if self.command.has_children else 0),
+                "replaced": self.replaced,
+                "left": len(self.command.below()) if self.command.has_children else 0,
             }
         )
 
@@ -214,11 +234,23 @@ class Guardian:
             self._pass_on(message["signal"])
         if "lost" in message and not self.ending:
             self._end(lost=True)
+        if "replaced" in message:
+            self._give_way(kill=message["kill"])
         if "start" in message:
             self.grace, self.margin, self.terminal = message["grace"], message["margin"], message["terminal"]
             failure = self._start({**os.environ, **message["start"]})
             processes.release_pipes()
             self.channel.send({"failed": failure} if failure else {"started": True})
+
+    def _give_way(self, *, kill: bool) -> None:
+        """Stop the command for a newer holder. koncli renews the lease meanwhile."""
+        self.replaced = True
+        if self.ending:
+            return
+        if kill:
+            self._end(lost=False)
+        else:
+            self._terminate()
 
     def _start(self, env: Mapping[str, str]) -> int:
         """Start the command, a script without `#!` by the shell as execvp does; return the errno if that fails."""
@@ -250,11 +282,13 @@ class Guardian:
             self.own_signals[signum] = boottime()
             if signum in _ENDS:
                 self.group_ended = boottime()
+        self.got_term |= signal.SIGTERM in signals
         if signal.SIGCHLD in signals:
             self.command.collect()
 
     def _pass_on(self, signum: int) -> None:
         """Send a signal that koncli got to the command, unless it went to the whole group."""
+        self.got_term |= signum == signal.SIGTERM
         if boottime() - self.own_signals.pop(signum, -math.inf) > GROUP_MEMORY:
             self.command.send(signum)
 

@@ -99,8 +99,11 @@ class Keeper:
         """Wake the keeper: the thread that renews has lost a lease."""
         os.write(self._waker, b"\0")
 
-    def run(self, leases: Leases, variables: Mapping[str, str], grace: float) -> Ended:
-        """Run the command under the leases until it ends; `grace` is the time between TERM and KILL in seconds."""
+    def run(self, leases: Leases, variables: Mapping[str, str], grace: float, *, kill_replaced: bool = False) -> Ended:
+        """Run the command under the leases until it ends; `grace` is the time between TERM and KILL in seconds.
+
+        A command that a newer holder replaces may take any time to end, unless `kill_replaced`.
+        """
         ttl = leases.ttl_ms / 1000
         longest = min(LONGEST_SLEEP, ttl / 12) if ttl else LONGEST_SLEEP
         self._grace, self._unwatched_until = grace, boottime() + HEARTBEAT / 1000
@@ -116,7 +119,7 @@ class Keeper:
         )
         while self._ended is None:
             self._check(leases)
-            self._give_way(leases)
+            self._give_way(leases, kill=kill_replaced)
             pause = min(longest, RIVAL_SLEEP) if any(lease.may_be_replaced for lease in leases) else longest
             ready, _, _ = select.select([self._channel.fileno(), self._wake], [], [], pause)
             if self._channel.fileno() in ready:
@@ -187,13 +190,13 @@ class Keeper:
             self._say("the lease is renewed again")
         self._late = late
 
-    def _give_way(self, leases: Leases) -> None:
-        """Send TERM once if a newer request asks for that. The leases last until the command has ended."""
+    def _give_way(self, leases: Leases, *, kill: bool) -> None:
+        """End the command if a newer request asks for that. The leases last until all its processes have ended."""
         is_worth_a_look = boottime() > self._unwatched_until or any(lease.may_be_replaced for lease in leases)
         if is_worth_a_look and leases.superseded.is_set() and not self._winner:
             self._winner = leases.superseded_by
             self._say(f"superseded by {self._winner}: sending TERM to the command")
-            self._channel.send({"signal": signal.SIGTERM})
+            self._channel.send({"replaced": True, "kill": kill})
 
     # ---- the guardian
 
@@ -217,6 +220,8 @@ class Keeper:
         elif "ending" in message:
             self._say(f"{_loss(leases)}: ending the command, and killing it in {message['ending']:.1f}s")
         elif "ended" in message and self._ended is None:
+            if not message["replaced"]:  # the command had finished before the order came
+                self._winner = ""
             self._ended = Ended(
                 code=message["ended"],
                 signal=message["signal"],

@@ -202,6 +202,14 @@ def send(pid: int, signum: int) -> None:
         os.kill(pid, signum)
 
 
+def is_in_own_group(pid: int) -> bool:
+    """Return whether a process is in the process group of this one."""
+    try:
+        return os.getpgid(pid) == os.getpgrp()
+    except OSError:  # it has ended, or the system hides other sessions
+        return False
+
+
 def descendants(root: int) -> list[int]:
     """Return all living processes below one, parents before their children; none where there is no /proc."""
     children: dict[int, list[int]] = {}
@@ -210,10 +218,12 @@ def descendants(root: int) -> list[int]:
             continue
         try:
             with open(f"/proc/{name}/stat", "rb") as stat:  # noqa: PTH123 - as above
-                state, parent = stat.read().rpartition(b")")[2].split()[:2]
-        except (OSError, ValueError):  # it has just ended
+                fields = stat.read().rpartition(b")")[2].split()
+            state, parent, threads = fields[0], fields[1], fields[17]
+        except (OSError, IndexError):  # it has just ended
             continue
-        if state not in b"ZX":
+        # A process looks like a zombie as soon as its first thread has ended.
+        if state not in b"ZX" or int(threads) > 1:
             children.setdefault(int(parent), []).append(int(name))
     found: list[int] = []
     level = [root]

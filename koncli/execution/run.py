@@ -62,7 +62,8 @@ def run_holding(
             sys.exit(conflict_exit_code)
         leases = release.leases
         try:
-            ended = keeper.run(leases, variables_of(app, leases), grace_of(grace, leases, label))
+            variables = variables_of(app, leases)
+            ended = keeper.run(leases, variables, grace_of(grace, leases, label), kill_replaced=grace is not None)
         finally:
             keeper.close()
             release.perform()

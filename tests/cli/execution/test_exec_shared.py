@@ -1,12 +1,15 @@
 """`koncli exec` beside others: under one holder, and at a mutex with `onConflict`."""
 
 import os
+import shlex
 import signal
+import sys
 
 import pytest
 
-from tests.cli.execution.test_exec import noted, started, witness
-from tests.support.servers import until
+from tests.cli.execution.test_exec import in_a_session, noted, started, witness
+from tests.cli.execution.test_exec_loss import gone
+from tests.support.servers import PATIENCE, until
 
 
 def test_the_lease_of_two_commands_with_one_holder_ends_with_the_last(cli, tmp_path):
@@ -41,3 +44,62 @@ def test_replace_sends_term_and_the_newer_one_waits_until_the_command_has_ended(
     ended = old.end()
     assert (ended.code, new.end().code) == (7, 0)
     assert "old is superseded at mutex/m by new" in ended.err
+
+
+def script(text, log, *ways):
+    """Return a shell that exits by itself at TERM, and runs the witness in the place of `{}`."""
+    return [
+        "--",
+        "sh",
+        "-c",
+        "exec >/dev/null 2>&1; trap 'exit 143' TERM; " + text.format(shlex.join(witness(log, *ways)[1:])),
+    ]
+
+
+@pytest.mark.parametrize(
+    "text, ways, options",
+    [
+        pytest.param("{} & wait", ["ignore"], ["--grace", "300ms"], id="in the background, deaf"),
+        pytest.param("{}; true", [], [], id="in the foreground"),
+        pytest.param("{}; true", ["ignore"], ["--grace", "300ms"], id="in the foreground, deaf"),
+        pytest.param("{} & wait", ["ignore"], ["--ttl", "3s"], id="in the background, deaf, default grace"),
+    ],
+)
+@pytest.mark.extended(after=1)
+def test_replace_ends_all_processes_before_the_newer_command_starts(cli, tmp_path, text, ways, options):
+    cli.ok("mutex", "create", "m", "--on-conflict", "Replace")
+    log = tmp_path / "w"
+    old = cli.start("exec", "--mutex", "m", "--holder", "old", *options, *script(text, log, "children", *ways))
+    pids = started(log, 3)
+    cli.ok("exec", "--mutex", "m", "--holder", "new", "--", "sh", "-c", f"echo new >> {log}")
+    assert all(gone(pid) for pid in pids)
+    assert (noted(log).count("SIGTERM"), noted(log)[-1]) == (3, "new")
+    assert old.end().code == 7
+
+
+@pytest.mark.extended
+def test_replace_kills_a_child_whose_first_thread_has_ended(cli, tmp_path):
+    cli.ok("mutex", "create", "m", "--on-conflict", "Replace")
+    program = (
+        "import ctypes, os, threading; threading.Thread(target=threading.Event().wait).start();"
+        "open('pid', 'w').write(str(os.getpid())); ctypes.CDLL(None).pthread_exit(None)"
+    )
+    line = f"exec >/dev/null 2>&1; trap '' TERM; {shlex.join([sys.executable, '-c', program])}; true"
+    old = cli.start("exec", "--mutex", "m", "--holder", "old", "--grace", "300ms", "--", "sh", "-c", line)
+    path = cli.cwd / "pid"
+    until(lambda: path.exists() and path.read_text() and gone(int(path.read_text())), "only its second thread runs")
+    cli.ok("exec", "--mutex", "m", "--holder", "new", "--", "test", "!", "-e", f"/proc/{path.read_text()}")
+    assert old.end().code == 7
+
+
+@pytest.mark.parametrize("send", [os.kill, os.killpg])
+@pytest.mark.extended(after=1)
+def test_a_command_that_exits_after_term_leaves_no_process(cli, tmp_path, send):
+    cli.ok("mutex", "create", "m")
+    log = tmp_path / "w"
+    running = in_a_session(cli, "exec", "--mutex", "m", *script("{} & wait", log, "children"))
+    pids = started(log, 3)
+    send(running.process.pid, signal.SIGTERM)
+    assert running.process.wait(PATIENCE) == 143
+    assert all(gone(pid) for pid in pids)
+    assert noted(log).count("SIGTERM") == 3

@@ -16,6 +16,17 @@ from koncli.execution import guardian, processes
         pytest.param([{"until": 50}], True, False, [("TERM", 44), ("KILL", 49)], id="one renewal"),
         pytest.param([{"lost": True}], True, False, [("TERM", 0), ("KILL", 5)], id="lost"),
         pytest.param([{"until": 3, "lost": True}], True, False, [("TERM", 0), ("KILL", 2)], id="lost near the end"),
+        pytest.param([{"replaced": True, "kill": True}], True, False, [("TERM", 0), ("KILL", 5)], id="replaced"),
+        pytest.param(
+            [{"replaced": True, "kill": False}], True, False, [("TERM", 0), ("KILL", 29)], id="replaced without --grace"
+        ),
+        pytest.param(
+            [{"replaced": True, "kill": False}, {"lost": True}],
+            True,
+            False,
+            [("TERM", 0), ("KILL", 5)],
+            id="replaced, then lost",
+        ),
         pytest.param([], False, False, [("TERM", 0), ("KILL", 5)], id="koncli was killed"),
         pytest.param([], True, True, [("KILL", 29)], id="the command is stopped"),
     ],
@@ -23,8 +34,24 @@ from koncli.execution import guardian, processes
 def test_the_kill_comes_a_margin_before_the_end_of_the_lease(
     messages, is_koncli_alive, is_stopped, expected, monkeypatch
 ):
+    assert signals_sent(monkeypatch, messages, is_koncli_alive=is_koncli_alive, is_stopped=is_stopped) == expected
+
+
+def test_a_replaced_process_that_survives_the_kill_is_guarded_until_the_lease_ends(monkeypatch):
+    sent = signals_sent(monkeypatch, [{"replaced": True, "kill": True}], survivors=1)
+    assert sent == [("TERM", 0), ("KILL", 5), ("KILL", 29)]
+
+
+def signals_sent(monkeypatch, messages, *, is_koncli_alive=True, is_stopped=False, survivors=0):
+    """Return each signal with its moment, until the guardian reports the end."""
     now, sent = 0.0, []
-    command = Mock(pid=1, status=None, stopped=is_stopped, below=lambda: [1], kill=lambda: sent.append(("KILL", now)))
+
+    def kill():
+        sent.append(("KILL", now))
+        command.has_children = bool(survivors)
+        return survivors
+
+    command = Mock(pid=1, status=None, stopped=is_stopped, below=lambda: [1], kill=kill)
     monkeypatch.setattr(guardian, "boottime", lambda: now)
     monkeypatch.setattr(processes, "send", lambda _, number: sent.append((signal.Signals(number).name[3:], now)))
     monkeypatch.setattr(processes, "release_pipes", lambda: None)
@@ -37,4 +64,4 @@ def test_the_kill_comes_a_margin_before_the_end_of_the_lease(
     while not watching._is_over():
         now += watching._time_to_sleep()
         watching._act()
-    assert sent == expected
+    return sent
