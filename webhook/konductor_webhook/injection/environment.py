@@ -220,7 +220,7 @@ def with_missing(container: Json, groups: Sequence[tuple[dict[str, Any], ...]], 
     replaced: a pod from a backup has that of another cluster.
     """
     given = named(container, "env", path)
-    marks = {INSTALLATION: group[0] for group in groups if group[0]["name"] == INSTALLATION}
+    marks = {group[0]["name"]: group[0] for group in groups if group[0]["name"] == INSTALLATION}
     own = [marks.get(variable["name"], variable) for variable in given]
     names = {variable["name"] for variable in own}
     missing = [
