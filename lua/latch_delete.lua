@@ -8,6 +8,7 @@
 --@import keys: keys
 --@import latch: latch
 --@import listeners: drop_listeners
+--@import ownership: may_delete
 --@import retries: recall, remember
 
 operation('latch_delete', FREES, function()
@@ -19,7 +20,7 @@ operation('latch_delete', FREES, function()
     return {DELETED, -1, before}
   elseif not object.epoch then
     return {ABSENT, -1, ''}
-  elseif current ~= owner and not object.parent then
+  elseif not may_delete(current, owner) and not object.parent then
     return {OWNED, -1, current}
   end
   call('UNLINK', object.meta, unpack(object.parts))

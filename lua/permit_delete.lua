@@ -8,6 +8,7 @@
 --@import finish: finish
 --@import journal: announce, broadcast, record
 --@import keys: keys
+--@import ownership: may_delete
 --@import permit_lifecycle: lifecycle, object_for
 --@import retries: recall, remember
 
@@ -45,7 +46,7 @@ operation('permit_delete', FREES, function()
   elseif not object.epoch then
     finish()
     return {ABSENT, -1, ''}
-  elseif current ~= owner and not object.parent then
+  elseif not may_delete(current, owner) and not object.parent then
     finish()
     return {OWNED, -1, current}
   end

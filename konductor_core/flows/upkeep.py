@@ -44,6 +44,8 @@ __all__ = [
     "has_awaited",
     "is_marked",
     "latch",
+    "lease_of",
+    "list_namespace",
     "listed",
     "mark",
     "marked",
@@ -120,8 +122,13 @@ def has_awaited(namespaces: Collection[str]) -> Flow[bool]:
 
 def mark(system: str, namespace: str) -> Flow[None]:
     """Set a namespace's marker. If it is missing later, Redis has lost data. `system` lists all marked namespaces."""
-    yield Command(("SADD", layout.namespaces(system), namespace))
+    yield from list_namespace(system, namespace)
     yield Command(("SET", layout.marker(namespace), "1"))
+
+
+def list_namespace(system: str, namespace: str) -> Flow[None]:
+    """Add a namespace to those that `marked` returns."""
+    yield Command(("SADD", layout.namespaces(system), namespace))
 
 
 def unmark(system: str, namespace: str) -> Flow[None]:
@@ -302,6 +309,13 @@ def report(keys: ObjectKeys, expected: Iterable[Expected], unlisted: int = 0, ep
 def expect(keys: ObjectKeys, pods: Mapping[str, str]) -> Flow[bool]:
     """Note the pods that are known to arrive, as ID and name. Return False if the object does not exist."""
     return (yield from report(keys, [Expected(*each) for each in pods.items()])) is not None
+
+
+@reads
+def lease_of(keys: ObjectKeys, holder: str) -> Flow[tuple[int, int] | None]:
+    """Return the token of a holder's lease and its start in ms, or None if it has none that lives."""
+    token, since = yield Command(("HMGET", f"{keys.meta}:lease:{holder}", "token", "since"))
+    return (int(token), int(since)) if token else None
 
 
 def reclaim(keys: ObjectKeys, holder: str, token: int, uid: str) -> Flow[bool]:

@@ -33,7 +33,7 @@ class Status(Model):
     epoch: str = field(
         metadata=text("The epoch of the object. A new epoch starts with nothing held and nothing arrived.")
     )
-    owner: str = field(metadata=text("The owner: cr/<uid> for a custom resource, or cli."))
+    owner: str = field(metadata=text("The owner: cr/<uid> for a custom resource, cr/inherited, or cli."))
     labels: Mapping[str, str] = field(default_factory=dict, metadata=mapping("Labels of the object."))
     created_ms: int = field(metadata=moment("The time at which this epoch began.", name="createdAt"))
     now_ms: int = field(metadata=moment("The server's time of this snapshot.", name="observedAt"))

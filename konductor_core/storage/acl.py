@@ -19,6 +19,7 @@ __all__ = [
     "COMMANDS",
     "CONTROLLER_COMMANDS",
     "FUNCTION_COMMANDS",
+    "READ_INSTALLATION",
     "SCRIPT_COMMANDS",
     "controller",
     "keys_and_channels",
@@ -70,6 +71,9 @@ BUNDLED_COMMANDS: Final = ("config|get", "config|set")
 
 COMMANDS: Final = ("-@all", *(f"+{name}" for name in sorted({*CLIENT_COMMANDS, *FUNCTION_COMMANDS})))
 """The commands of a tenant, as words of ACL SETUSER."""
+
+READ_INSTALLATION: Final = f"%R~{keys.INSTALLATION}"
+"""The word that lets `koncli doctor` and `explain` see which installation Redis belongs to."""
 
 
 def keys_and_channels(namespace: str) -> tuple[str, str]:

@@ -3,6 +3,8 @@
 All keys of a namespace share the hash tag `{<namespace>}`: one function may touch several of its objects, an ACL
 user can be confined to it, and a cluster keeps it in one slot. Moments are the server's milliseconds since 1970.
 
+    konductor:installation                string  the ID of the installation that Redis belongs to; during a takeover
+                                                  `<id> taking-over`. It is the only key outside the namespaces
     konductor:{ns}:index                  set     every object of the namespace, as semaphore/x
     konductor:{ns}:dirty                  zset    changed objects -> when; at most 10,000, TTL 24 h
     konductor:{ns}:seq                    string  the last sequence number of any queue; renewed by waiters
@@ -40,7 +42,7 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
     konductor:{ns}:namespaces             set     only where the controller runs: every namespace with a marker
     konductor:{ns}:functions              string  only where the controller runs: left by earlier releases, and not read
     konductor:{ns}:users                  hash    only where the controller runs: namespace with a Redis user -> the
-                                                  uid of the namespace
+                                                  uid of the namespace, or `inherited`
     konductor:{ns}:written                string  only where the controller runs: shows that Redis accepts writes;
                                                   TTL 1 min
     konductor:{ns}:nudge                  channel the name of an object that changed, as semaphore/x; or pod/<uid>, if
@@ -144,6 +146,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "ALL_NUDGES",
+    "INSTALLATION",
     "ObjectKeys",
     "awaited",
     "dirty",
@@ -159,6 +162,9 @@ __all__ = [
     "wake",
     "written",
 ]
+
+INSTALLATION: Final = "konductor:installation"
+"""The key of the installation that Redis belongs to."""
 
 
 def _of(namespace: str, rest: str) -> str:

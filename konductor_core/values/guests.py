@@ -16,6 +16,7 @@ __all__ = [
     "guest_of",
     "holder_in",
     "listed",
+    "namespace_of_user",
     "not_shared",
     "split_guest",
     "unlisted",
@@ -29,6 +30,11 @@ USER_PREFIX: Final = "konductor-"
 
 ONE_NAMESPACE: Final = "a request is granted atomically, which Redis can do only within one namespace"
 """The reason why a request cannot name objects of two namespaces."""
+
+
+def namespace_of_user(user: str) -> str:
+    """Return the namespace that a Redis user is named after, or nothing. After a collision, `.db0` follows its name."""
+    return user.removeprefix(USER_PREFIX).partition(".")[0] if user.startswith(USER_PREFIX) else ""
 
 
 def holder_in(namespace: str, home: str, holder: str) -> str:

@@ -2,9 +2,44 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
-__all__ = ["ID_NAMESPACE"]
+__all__ = ["FOREIGN_REDIS", "ID_NAMESPACE", "INHERITED", "INHERITED_OWNER", "TAKEOVER_GUIDE", "Mark"]
 
 ID_NAMESPACE: Final = "kube-system"
 """The uid of this namespace is the ID of an installation. It cannot be deleted, so the ID outlasts a reinstall."""
+
+INHERITED: Final = "inherited"
+"""Stands for the uid of a namespace or custom resource of the former cluster, until one of this cluster adopts it."""
+INHERITED_OWNER: Final = f"cr/{INHERITED}"
+"""The owner of such an object. `lua/lib/ownership.lua` has the same."""
+
+FOREIGN_REDIS: Final = "ForeignRedis"
+"""The reason of the Event of a controller that may not use its Redis."""
+TAKEOVER_GUIDE: Final = "give each cluster its own Redis, or see docs/clusters.md to take this one over"
+
+_TAKING_OVER: Final = "taking-over"
+
+
+class Mark(NamedTuple):
+    """The installation that Redis belongs to. While that `is_taking_over`, no controller may use Redis."""
+
+    installation: str
+    is_taking_over: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.installation} {_TAKING_OVER}" if self.is_taking_over else self.installation
+
+    @classmethod
+    def parse(cls, text: str) -> Mark:
+        """Return the mark that Redis stores as this text."""
+        installation, _, state = text.partition(" ")
+        return cls(installation, state == _TAKING_OVER)
+
+    def refusal(self, own: str) -> str:
+        """Return why the installation `own` may not use this Redis, or nothing if it may."""
+        if self.is_taking_over:
+            return f"installation {self.installation} has begun to take this Redis over, and has not finished"
+        if self.installation != own:
+            return f"this Redis belongs to installation {self.installation}, and this cluster is {own}"
+        return ""

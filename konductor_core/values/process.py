@@ -6,7 +6,7 @@ import os
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.values.guests import USER_PREFIX, listed
+from konductor_core.values.guests import listed, namespace_of_user
 from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.names import check_holder, check_namespace
 
@@ -97,7 +97,7 @@ def pod_namespace(env: Mapping[str, str], redis_user: str | None = None) -> str:
         if listed(value := env.get(variable, "")) == {value}:
             return value
     found = read(SERVICE_ACCOUNT_NAMESPACE).strip() if redis_user else ""
-    return found if redis_user == USER_PREFIX + found else ""
+    return found if namespace_of_user(redis_user or "") == found else ""
 
 
 class Owner(NamedTuple):

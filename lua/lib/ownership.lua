@@ -1,13 +1,23 @@
 -- Ownership of objects: by 'cli', or by the custom resource 'cr/<uid>'.
 
---@export is_foreign, is_successor
+--@export is_foreign, is_successor, may_delete
+
+-- The owner of an object whose resource was in the cluster from which Redis was taken over.
+local INHERITED = 'cr/inherited'
 
 -- True if a custom resource owns the object and `owner` is the library or koncli.
 local function is_foreign(current, owner)
   return owner == 'cli' and string.sub(current, 1, 3) == 'cr/'
 end
 
--- True if a custom resource replaces another one of the same name, which starts a new epoch.
+-- True if a custom resource replaces another one of the same name, which starts a new epoch. An inherited object is
+-- adopted as it is.
 local function is_successor(current, owner)
-  return current ~= owner and string.sub(current, 1, 3) == 'cr/' and string.sub(owner, 1, 3) == 'cr/'
+  return current ~= owner and current ~= INHERITED and string.sub(current, 1, 3) == 'cr/'
+    and string.sub(owner, 1, 3) == 'cr/'
+end
+
+-- An inherited object has no resource that could be deleted, so koncli may delete it.
+local function may_delete(current, owner)
+  return current == owner or current == INHERITED and owner == 'cli'
 end

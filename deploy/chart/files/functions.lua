@@ -1,5 +1,5 @@
-#!lua name=konductor_be5040ee2c
-local LIBRARY = 'konductor_be5040ee2c'
+#!lua name=konductor_3fef7c34a2
+local LIBRARY = 'konductor_3fef7c34a2'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -779,13 +779,18 @@ lib.listeners = {append_listeners=append_listeners, drop_listener=drop_listener,
   drop_listeners=drop_listeners, end_waits=end_waits, keep_listener=keep_listener, listening=listening}
 end
 do
+local INHERITED = 'cr/inherited'
 local function is_foreign(current, owner)
   return owner == 'cli' and string.sub(current, 1, 3) == 'cr/'
 end
 local function is_successor(current, owner)
-  return current ~= owner and string.sub(current, 1, 3) == 'cr/' and string.sub(owner, 1, 3) == 'cr/'
+  return current ~= owner and current ~= INHERITED and string.sub(current, 1, 3) == 'cr/'
+    and string.sub(owner, 1, 3) == 'cr/'
 end
-lib.ownership = {is_foreign=is_foreign, is_successor=is_successor}
+local function may_delete(current, owner)
+  return current == owner or current == INHERITED and owner == 'cli'
+end
+lib.ownership = {is_foreign=is_foreign, is_successor=is_successor, may_delete=may_delete}
 end
 do
 local broadcast = lib.journal.broadcast
@@ -4236,6 +4241,7 @@ do
 local finish = lib.finish.finish
 local announce, broadcast, record = lib.journal.announce, lib.journal.broadcast, lib.journal.record
 local keys = lib.keys.keys
+local may_delete = lib.ownership.may_delete
 local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
 local function delete(object, request, owner)
@@ -4270,7 +4276,7 @@ operation('permit_delete', FREES, function()
   elseif not object.epoch then
     finish()
     return {'absent', -1, ''}
-  elseif current ~= owner and not object.parent then
+  elseif not may_delete(current, owner) and not object.parent then
     finish()
     return {'owned', -1, current}
   end
@@ -5194,6 +5200,7 @@ local announce, broadcast, record = lib.journal.announce, lib.journal.broadcast,
 local keys = lib.keys.keys
 local latch = lib.latch.latch
 local drop_listeners = lib.listeners.drop_listeners
+local may_delete = lib.ownership.may_delete
 local recall, remember = lib.retries.recall, lib.retries.remember
 operation('latch_delete', FREES, function()
   local request, owner = ARGV[1], ARGV[2]
@@ -5204,7 +5211,7 @@ operation('latch_delete', FREES, function()
     return {'deleted', -1, before}
   elseif not object.epoch then
     return {'absent', -1, ''}
-  elseif current ~= owner and not object.parent then
+  elseif not may_delete(current, owner) and not object.parent then
     return {'owned', -1, current}
   end
   call('UNLINK', object.meta, unpack(object.parts))

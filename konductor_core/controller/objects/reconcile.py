@@ -24,6 +24,7 @@ from konductor_core.kube_client import Conflict, Forbidden, Missing
 from konductor_core.models import BarrierStatus
 from konductor_core.pods.annotations import MIRROR_LABEL
 from konductor_core.values.identity import Kind
+from konductor_core.values.installation import INHERITED_OWNER
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
@@ -141,7 +142,11 @@ class Reconciler:
         if status is None and not await self._limit.admits(resource.key):
             return await self._update_status(resource, None, Problem("TooManyObjects", self._limit.message))
         if status is None or not _is_applied(status, resource, spec):
-            await self._store.define(resource.key, spec, resource.own_labels, resource.owner)
+            try:
+                await self._store.define(resource.key, spec, resource.own_labels, resource.owner)
+            except InvalidInput as error:  # the object that it would adopt is keyed, or has a window, and it is not
+                remedy = f"correct the resource, or run koncli -n {resource.key.namespace} delete {resource.key.id}"
+                return await self._update_status(resource, None, Problem("InvalidSpec", f"{error.message}: {remedy}"))
             status = await self._store.read(resource.key)
         if status is None:
             return 0.0  # deleted in between
@@ -239,6 +244,8 @@ class Reconciler:
         if status is None:
             await self._remove_mirror(key, mirror)
             return None
+        if status.owner == INHERITED_OWNER:
+            return None  # it awaits a resource, or a user's deletion; a mirror would be in the way of Helm
         if status.owner != CLI:
             return await self._remove_orphan(key, status.owner)
         recorded = await self._store.run(upkeep.mirror_of(keys_of(key)))

@@ -1,0 +1,41 @@
+"""The installation that Redis belongs to, and what a takeover changes in a namespace."""
+
+from __future__ import annotations
+
+from konductor_core.flows.objects import list_objects
+from konductor_core.flows.steps import Command, Flow
+from konductor_core.storage import keys as layout
+from konductor_core.values.installation import INHERITED_OWNER, Mark
+
+__all__ = ["claim", "inherit_objects", "read_mark", "write_mark"]
+
+
+def read_mark() -> Flow[Mark | None]:
+    """Return the mark of Redis; None if it is new, has lost its data, or has only met earlier releases."""
+    text = yield Command(("GET", layout.INSTALLATION))
+    return Mark.parse(text) if text else None
+
+
+def claim(installation: str) -> Flow[Mark | None]:
+    """Mark a Redis without a mark. Return the mark that it has then: another installation may have been faster."""
+    yield Command(("SET", layout.INSTALLATION, installation, "NX"))
+    return (yield from read_mark())
+
+
+def write_mark(mark: Mark | None) -> Flow[None]:
+    """Replace the mark, or remove it."""
+    yield Command(("SET", layout.INSTALLATION, str(mark)) if mark else ("UNLINK", layout.INSTALLATION))
+
+
+def inherit_objects(namespace: str) -> Flow[int]:
+    """Detach the objects of a namespace from the resources of the former cluster, and return their number.
+
+    No controller may run meanwhile. Nothing else deletes the object of a custom resource, so each one stays whole.
+    """
+    objects = yield from list_objects(namespace, None)
+    for kind, name in objects:
+        meta = layout.ObjectKeys(namespace, kind, name).meta
+        if ((yield Command(("HGET", meta, "owner"))) or "").startswith("cr/"):
+            yield Command(("HSET", meta, "owner", INHERITED_OWNER))
+    yield Command(("UNLINK", layout.mirrors(namespace)))  # else each missing mirror would count as deleted by a user
+    return len(objects)
