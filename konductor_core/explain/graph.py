@@ -147,6 +147,7 @@ class WaitGraph:
         self.unread = scene.unread
         self.failed_waits = scene.failed_waits
         self.hosts = [WaitGraph(host) for host in scene.hosts]
+        self.unknown_pods = scene.unknown_pods
         self.obstacles = {each.who: each for each in scene.awaited.obstacles}
         self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in scene.statuses}
         self.now_ms = max([scene.awaited.now_ms, *(each.now_ms for each in scene.statuses)])

@@ -54,6 +54,7 @@ def request_for(
     priority: int,
     job: JobStamp = JobStamp(),  # noqa: B008 - immutable
     is_hold: bool = False,
+    installation: str = "",
 ) -> AcquireRequest:
     """Return the request of a pod, the same as its acquire container will make."""
     return AcquireRequest(
@@ -63,7 +64,7 @@ def request_for(
         ttl_ms=ttl_ms,
         endless=True,
         priority=priority,
-        owner=Owner(pod=pod, uid=uid),
+        owner=Owner(pod=pod, uid=uid, installation=installation),
         request=PREFIX + uid,
         job=job,
         is_hold=is_hold,

@@ -10,8 +10,10 @@ from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadabl
 from konductor_core.flows.guests import hosts
 from konductor_core.flows.objects import events, list_objects
 from konductor_core.flows.obstacles import Obstacle, parse
+from konductor_core.flows.pod_notes import unknown_among
 from konductor_core.flows.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
 from konductor_core.flows.steps import Call, Flow
+from konductor_core.models import PermitStatus
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
@@ -68,7 +70,7 @@ class Scene:
     """The objects of a namespace. Each snapshot is consistent, but they were read one after the other.
 
     `failed_waits` has the failed objects by the pods whose waits have ended there. `hosts` are the namespaces that are
-    shared with this one.
+    shared with this one. `unknown_pods` are the uids of holders without a TTL that are no known pods of the cluster.
     """
 
     namespace: str
@@ -77,6 +79,7 @@ class Scene:
     unread: int = 0
     failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
     hosts: tuple[Scene, ...] = ()
+    unknown_pods: frozenset[str] = frozenset()
 
 
 def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
@@ -95,7 +98,15 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
             statuses += read
             unread += more
     awaited = yield from read_awaited(namespace)
-    return Scene(namespace, tuple(statuses), awaited, unread, (yield from read_failed_waits(statuses)))
+    failed_waits = yield from read_failed_waits(statuses)
+    unknown = yield from unknown_among(namespace, _pods_without_ttl(statuses)[:ITEMS_READ])
+    return Scene(namespace, tuple(statuses), awaited, unread, failed_waits, unknown_pods=unknown)
+
+
+def _pods_without_ttl(statuses: Iterable[Status]) -> list[str]:
+    """Return the uids of the pods whose leases never expire."""
+    leases = [lease for status in statuses if isinstance(status, PermitStatus) for lease in status.holders]
+    return sorted({user.uid for lease in leases if lease.expires_ms is None for user in lease.users} - {""})
 
 
 def read_with_hosts(namespace: str, what: str = "") -> Flow[Scene]:

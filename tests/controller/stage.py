@@ -16,6 +16,7 @@ from konductor_core.controller.controller import Controller
 from konductor_core.controller.settings import ControllerSettings
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind
+from konductor_core.values.installation import ID_NAMESPACE
 from tests.controller.emulation.api import NAMESPACES, Api
 from tests.support.servers import eventually, free_port
 
@@ -49,7 +50,8 @@ class Stage:
     async def __aenter__(self) -> Self:
         await self._stack.enter_async_context(self.api)
         await self.open_api()
-        await self.api.add(NAMESPACES, "etl")
+        for name in (ID_NAMESPACE, "etl"):
+            await self.api.add(NAMESPACES, name)
         await self._stack.enter_async_context(self.konductor)
         return self
 
@@ -73,13 +75,18 @@ class Stage:
             await server.aclose()
 
     @property
+    def installation(self) -> str:
+        """The ID of this cluster."""
+        return str(self.api.objects[NAMESPACES, None, ID_NAMESPACE].raw["metadata"]["uid"])
+
+    @property
     def api_url(self) -> str:
         """The URL of the API."""
         return f"http://127.0.0.1:{self.port}"
 
-    def settings(self, **more: Any) -> ControllerSettings:
+    def settings(self, redis_namespace: str = "konductor-system", **more: Any) -> ControllerSettings:
         """Return the settings of a controller."""
-        redis = Settings.load({"redis_url": self.redis_url, "namespace": "konductor-system", "holder": "controller-0"})
+        redis = Settings.load({"redis_url": self.redis_url, "namespace": redis_namespace, "holder": "controller-0"})
         given = {"instance": "controller-0", "host": "127.0.0.1", "port": 0, **self._settings, **more}
         return ControllerSettings(redis=redis, **given)
 

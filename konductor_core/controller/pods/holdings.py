@@ -11,7 +11,7 @@ from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
 
     from konductor_core.models import Holder, Waiter
     from konductor_core.models.objects import Status
@@ -23,9 +23,9 @@ __all__ = ["Holding", "Holdings", "is_complete"]
 class Holding:
     """A lease (with `token`) or a queued request (with `request`), and its pod.
 
-    Without a recorded uid the pod's name is guessed from the holder's. The uid of a waiter is only in Redis, unless the
-    controller has asked for the pod. If a lease has a uid, the pod's name may be unknown and then is empty.
-    A lease that `is_shared` has a holding for each of its pods.
+    `pod` is where to look for the pod, and proves nothing; its name is empty if only the uid is known. The uid of a
+    waiter is only in Redis, unless the controller has asked for the pod. A lease without a uid is no holding, and one
+    that `is_shared` has a holding for each of its pods.
     """
 
     key: ObjectRef
@@ -35,11 +35,6 @@ class Holding:
     token: int = 0
     request: str = ""
     is_shared: bool = False
-
-    @property
-    def is_nameless(self) -> bool:
-        """Tell if this is a lease whose pod can be found only by its uid."""
-        return bool(self.uid and self.token and not self.pod.name)
 
     @property
     def is_shared_name(self) -> bool:
@@ -59,8 +54,8 @@ class Holdings:
     `pods` has the known pods of all namespaces by uid. `is_shared` tells if a namespace has guests.
     """
 
-    def __init__(self, is_shared: Callable[[str], bool]) -> None:
-        self.pods: dict[str, ObjectRef] = {}
+    def __init__(self, pods: Mapping[str, ObjectRef], is_shared: Callable[[str], bool]) -> None:
+        self._pods = pods
         self._is_shared = is_shared
         self._by_key: dict[ObjectRef, frozenset[Holding]] = {}
         self._by_pod: dict[ObjectRef, set[Holding]] = {}
@@ -74,12 +69,6 @@ class Holdings:
     def of(self, pod: ObjectRef) -> tuple[Holding, ...]:
         """Return what pods of this name hold and wait for."""
         return tuple(self._by_pod.get(pod, ()))
-
-    def is_at(self, wait: Holding, uid: str) -> bool:
-        """Tell if the pod with a uid has to be where a request's name says, and cannot be in another namespace."""
-        if uid in self.pods:
-            return self.pods[uid] == wait.pod
-        return wait.pod.namespace != wait.key.namespace or not self._is_shared(wait.key.namespace)
 
     def update(self, key: ObjectRef, status: Status | None) -> tuple[frozenset[Holding], frozenset[Holding]]:
         """Apply a snapshot, or None for a deleted object; return the new and the ended holdings.
@@ -108,7 +97,7 @@ class Holdings:
             for each in status.holders
             for user in each.users
             for pod in [self._pod_of(key, each, user.pod, user.uid)]
-            if user.uid or not each.members
+            if user.uid
         }
         waits = {
             Holding(key, each.holder, self._pod_of(key, each, each.pod, uid), uid, request=each.request)
@@ -123,8 +112,8 @@ class Holdings:
         The namespace in a holder's name counts only where guests are expected. And there, a name without one may still
         be a guest's, with a client of an earlier release.
         """
-        if uid in self.pods:
-            return self.pods[uid]
+        if uid in self._pods:
+            return self._pods[uid]
         is_shared = self._is_shared(key.namespace)
         name = pod or ("" if uid else _base_of(entry.holder))
         if bool(entry.namespace) != is_shared and (uid or entry.namespace):

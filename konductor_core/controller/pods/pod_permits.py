@@ -179,7 +179,11 @@ class PodPermits:
                     self.hear(asker.namespace, after.uid)
                     if asker.is_ready:
                         self.ask(after.uid)
-        if after is not None and after.uid not in self._asks_in and (asker := _asker_for(after)):
+        if (
+            after is not None
+            and after.uid not in self._asks_in
+            and (asker := _asker_for(after, self._view.installation))
+        ):
             self._askers[asker.namespace][after.uid], self._asks_in[after.uid] = asker, asker.namespace
             self._queue.add(asker.namespace)
 
@@ -348,7 +352,7 @@ class PodPermits:
         return asyncio.get_running_loop().time()
 
 
-def _asker_for(pod: Pod) -> _Asker | None:
+def _asker_for(pod: Pod, installation: str) -> _Asker | None:
     """Return the asker for a pod, or None if the pod acquires nothing before it is scheduled, or has run already."""
     mode = pod.annotations.get(Annotation.WAIT_MODE, "").strip()
     if mode != "schedule" or pod.phase not in {"", "Pending"} or pod.deleting:
@@ -368,6 +372,7 @@ def _asker_for(pod: Pod) -> _Asker | None:
             priority=wanted.priority,
             job=pod.stamp if pod.stamp.uid else JobStamp(pod.uid),
             is_hold=bool(hold),
+            installation=installation,
         )
     except InvalidInput as error:
         log.warning("%s: cannot be scheduled: %s", pod.key, error)

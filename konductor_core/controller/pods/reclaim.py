@@ -1,7 +1,7 @@
 """Releases the leases of ended pods.
 
 A lease records the uid of its pod. A pod that has ended, was deleted, or was replaced by another of the same name holds
-nothing, once its keeper has stopped. Leases that are held outside pods are not touched.
+nothing, once its keeper has stopped. Only known pods of this cluster count: all other leases last for their TTL.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.holdings import Holding, Holdings, is_complete
+from konductor_core.controller.pods.known_pods import KnownPods
 from konductor_core.controller.watches.view import Pod
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
@@ -64,8 +65,10 @@ class Reclaim:
         self._store = store
         self._faults = faults
         self._sweep_interval = sweep_interval
-        self._holdings = Holdings(view.is_shared)
-        self._seen_alive: set[Holding] = set()
+        self._known = KnownPods(view, store, lambda pod: bool(self._holdings.of(pod)))
+        self._holdings: Holdings = Holdings(self._known.places, view.is_shared)
+        self._strangers: set[str] = set()
+        """The uids of holders that are no pods of this cluster. A pod exists before it acquires, so that is final."""
         self._unwatched: dict[ObjectRef, str] = {}
         """Pods that are not in the view: the uid that the API had for each when it was asked, the latest last."""
         self._incomplete: set[ObjectRef] = set()
@@ -77,13 +80,13 @@ class Reclaim:
             group=attrgetter("namespace"),
             outages=(Unavailable, ApiUnavailable),
         )
-        self._holdings.pods = {pod.uid: pod.key for pod in view.pods.items.values()}
         view.pods.listeners.append(self._pod_changed)
 
     async def run(self) -> None:
         """Reclaim until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._queue.run())
+            tasks.create_task(self._known.run())
             while True:
                 try:
                     await self._sweep()
@@ -99,23 +102,25 @@ class Reclaim:
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Apply a snapshot of an object, or None if it was deleted."""
-        new, ended = self._holdings.update(key, status)
-        self._seen_alive -= ended
+        new, _ = self._holdings.update(key, status)
         if isinstance(status, PermitStatus) and not is_complete(status):
             self._incomplete.add(key)
         else:
             self._incomplete.discard(key)
-        for each in new:
-            if each.is_nameless:
+        for holding in new:
+            self._known.keep_noted(key.namespace, holding.uid)
+            if not holding.pod.name and self._is_unplaced(holding):
                 self._wanted.set()
-            elif each.pod.name and not self._is_alive(each):
-                self._queue.add(each.pod)  # it has ended, or is not watched, or there is none
-            elif not each.uid and each.token:
-                self._seen_alive.add(each)
+            elif (holding.pod.name or holding.uid) and not self._is_alive(holding):
+                self._queue.add(holding.pod)  # it has ended, or is not watched, or there is none
+
+    def repeat(self, namespace: str) -> None:
+        """Note again which pods are of this cluster, after Redis has lost a namespace."""
+        for holding in self._holdings:
+            if holding.key.namespace == namespace:
+                self._known.keep_noted(namespace, holding.uid, again=True)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        if after is not None:
-            self._holdings.pods[after.uid] = key
         replaced = before is not None and after is not None and before.uid != after.uid
         if (after is None or after.ended or replaced) and self._holdings.of(key):
             self._queue.add(key)
@@ -128,42 +133,47 @@ class Reclaim:
         uid = self._unwatched.get(holding.pod)
         return uid is not None and holding.uid in {"", uid}
 
-    def _is_suspect(self, holding: Holding) -> bool:
-        """Tell if the API must be asked again for the pod.
+    def _is_placed(self, holding: Holding) -> bool:
+        """Tell if the holding is of a known pod, and listed under its name. Only then does the API's answer count."""
+        return self._known.places.get(holding.uid) == holding.pod
 
-        Without a uid the pod's name is a guess, and counts only if such a pod was seen.
-        """
-        return not self._is_alive(holding) and bool(holding.uid or holding in self._seen_alive)
+    def _is_unplaced(self, holding: Holding) -> bool:
+        """Tell if the holding has the uid of a pod that may be anywhere in this cluster."""
+        is_stranger = holding.uid in self._strangers and holding.uid not in self._known.places
+        return bool(holding.uid) and not is_stranger and not self._is_placed(holding)
 
     async def _sweep(self) -> None:
         """Check everything that is held."""
         for key in tuple(self._incomplete):
-            async with self._faults.contained(key.namespace, f"cannot read the holders of {key.id}"):
-                self.note(key, await self._store.read(key, holders=ALL_HOLDERS))
-        nameless = []
-        for each in self._holdings:
-            if each.is_nameless:
-                nameless.append(each)
-            elif each.pod.name and self._is_suspect(each):
-                self._queue.add(each.pod)
+            await self._read_again(key)
+        self._strangers &= {holding.uid for holding in self._holdings}
+        if unplaced := list(filter(self._is_unplaced, self._holdings)):
+            await self._place(unplaced)
+        for holding in filter(self._is_placed, self._holdings):
+            self._known.keep_noted(holding.key.namespace, holding.uid)
+            if not self._is_alive(holding):
+                self._queue.add(holding.pod)
         for pod in tuple(islice(self._unwatched, ASKED_AGAIN)):
             self._queue.add(pod)
-        if nameless:
-            await self._end_nameless(nameless)
-        known = {pod.uid for pod in self._view.pods.items.values()} | {each.uid for each in self._holdings}
-        self._holdings.pods = {uid: pod for uid, pod in self._holdings.pods.items() if uid in known}
 
-    async def _end_nameless(self, leases: list[Holding]) -> None:
-        """End those leases whose pod's uid no running pod of the cluster has."""
-        pods = await self._api.list("Pod", Pod.of)
-        alive = {pod.uid: pod.key for pod in pods if not pod.ended}
-        self._holdings.pods |= {each.uid: alive[each.uid] for each in leases if each.uid in alive}
-        for each in leases:
-            async with self._faults.contained(each.key.namespace, f"cannot release a lease of {each.key.id}"):
-                if each.uid not in alive:
-                    await self._end_lease(each)
-                elif each in self._holdings:  # now its name is known
-                    self.note(each.key, await self._store.read(each.key, holders=ALL_HOLDERS))
+    async def _read_again(self, key: ObjectRef) -> None:
+        async with self._faults.contained(key.namespace, f"cannot read the holders of {key.id}"):
+            self.note(key, await self._store.read(key, holders=ALL_HOLDERS))
+
+    async def _place(self, holdings: list[Holding]) -> None:
+        """Find the pods of holdings by their uids. One that no namespace has is gone, or of another cluster."""
+        places = self._known.places
+        if unknown := {holding.uid for holding in holdings} - places.keys():
+            for pod in await self._api.list("Pod", Pod.of):
+                if pod.uid in unknown:
+                    self._known.add(pod.uid, pod.key)
+        for holding in holdings:
+            async with self._faults.contained(holding.key.namespace, f"cannot check a lease of {holding.key.id}"):
+                if holding.uid not in places and await self._known.is_noted(holding.key.namespace, holding.uid):
+                    self._known.add(holding.uid, holding.pod)
+        self._strangers |= unknown - places.keys()
+        for key in {holding.key for holding in filter(self._is_unplaced, holdings)}:
+            await self._read_again(key)  # which lists the holding under the name of its pod
 
     async def _work(self, name: ObjectRef) -> float | None:
         """End what earlier pods of this name still hold. If one of them still works, return when to look again."""
@@ -173,36 +183,43 @@ class Reclaim:
             self._queue.forget(name)
             return None
         pod = self._view.pod(name)
-        if pod is None or not pod.ended or any(each.request or each.uid != pod.uid for each in held):
-            body = await self._api.get(name)  # else all is of a pod that has ended, and no pod starts again
+        # A pod that has ended never starts again, so the API can add nothing about its own leases.
+        is_settled = pod is not None and pod.ended and all(each.token and each.uid == pod.uid for each in held)
+        if name.name and not is_settled:
+            body = await self._api.get(name)
             pod = None if body is None else Pod.of(body)
+        if pod is not None:
+            self._known.add(pod.uid, name)
         if pod is not None and not pod.ended and self._view.pod(name) is None:
             self._unwatched[name] = pod.uid
-            self._seen_alive |= {each for each in held if not each.uid and each.token}
         later = []
-        for each in held:
-            if each.request:
-                await self._end_wait(each, pod)
-            elif self._is_over(each, pod):
-                later.append(await self._end_lease(each, pod))
+        for holding in held:
+            if self._is_unplaced(holding):
+                self._wanted.set()
+            elif holding.request:
+                await self._end_wait(holding, pod)
+            elif self._is_over(holding, pod):
+                later.append(await self._end_lease(holding, pod))
+            else:
+                self._known.keep_noted(holding.key.namespace, holding.uid)
         return min(filter(None, later), default=None)
 
-    def _is_over(self, lease: Holding, pod: Pod | None) -> bool:
-        """Tell if the pod of a lease has ended. `pod` is the one that has its name now."""
-        if pod is None or pod.ended:
-            return bool(lease.uid) or lease in self._seen_alive
-        if lease.uid in {"", pod.uid}:
+    def _is_over(self, holding: Holding, pod: Pod | None) -> bool:
+        """Tell if the pod of a holding is of this cluster and has ended. `pod` is the one that has its name now."""
+        if not self._is_placed(holding):
             return False
-        return not lease.is_shared_name
+        if pod is None or pod.ended:
+            return True
+        return holding.uid != pod.uid and not holding.is_shared_name
 
-    async def _end_lease(self, lease: Holding, pod: Pod | None = None) -> float:
+    async def _end_lease(self, lease: Holding, pod: Pod | None) -> float:
         """End a lease, unless its keeper still runs. Return the seconds after which to look again then.
 
         Only a kubelet knows that containers have stopped. A deletion by force, and the end of the pods of a lost node,
         are decided without it.
         """
         has_stopped = pod is not None and pod.uid == lease.uid and not pod.containers.keeper_runs
-        if lease.uid and not has_stopped:
+        if not has_stopped:
             left = await self._store.run(presence.lives_for(lease.key.namespace, lease.uid))
             if left:
                 await self._store.run(presence.note_gone(lease.key.namespace, lease.uid))
@@ -213,5 +230,5 @@ class Reclaim:
 
     async def _end_wait(self, wait: Holding, pod: Pod | None) -> None:
         uid = await self._store.run(upkeep.waiter_uid(wait.key.namespace, wait.request))
-        if uid and self._holdings.is_at(wait, uid) and self._is_over(replace(wait, uid=uid), pod):
+        if self._is_over(replace(wait, uid=uid), pod):
             await self._store.run(upkeep.abandon(keys_of(wait.key), wait.holder, wait.request))

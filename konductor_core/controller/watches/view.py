@@ -24,6 +24,7 @@ from konductor_core.pods.annotations import (
 from konductor_core.pods.restarts import may_restart
 from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
+from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, moment_ms
 
@@ -366,6 +367,12 @@ class View:
     workloads: Table[ObjectRef, Workload] = field(default_factory=Table)
     namespaces: Namespaces = field(default_factory=Namespaces)
     synced: bool = False
+
+    @property
+    def installation(self) -> str:
+        """The ID of this cluster, once its namespaces are listed."""
+        namespace = self.namespaces.items.get(ID_NAMESPACE)
+        return namespace.uid if namespace else "unknown"
 
     def has_connected_pod(self, before_ms: int, namespace: str = "") -> bool:
         """Tell if a pod still runs that was created before a moment and has the connection to Redis."""

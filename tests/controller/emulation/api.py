@@ -220,6 +220,10 @@ class Api(kmock.KubernetesEmulator):
         plural = str(resource.plural).removeprefix("the-")
         await self._send("POST", f"{root}/{resource.version}{where}/{plural}", {"metadata": metadata, **body})
 
+    async def add_namespace(self, name: str) -> None:
+        """Create a namespace."""
+        await self.add(NAMESPACES, name)
+
     async def announce(self, resource: kmock.resource, change: str, body: dict[str, Any]) -> None:
         """Send an event to the watches that select it, without storing anything."""
         await self._buses[resource].put({"type": change, "object": body})

@@ -66,7 +66,12 @@ async def acquire(
     keys: ObjectKeys = ObjectKeys("etl", Kind.SEMAPHORE, "s"),  # noqa: B008 - never changed
     ttl_ms: int = 600_000,
     wait: bool = False,
+    marked: bool = False,
 ) -> Hold:
-    """Acquire one permit of an object, by default of the semaphore `s`, as a process in a pod does."""
-    ask = permits.AcquireRequest((keys,), (1,), holder, ttl_ms=ttl_ms, owner=Owner(pod, uid, ""))
+    """Acquire one permit of an object, by default of the semaphore `s`, as a process in a pod does.
+
+    A pod that is `marked` has the ID of the stage's cluster from the webhook.
+    """
+    owner = Owner(pod, uid, installation=stage.installation if marked else "")
+    ask = permits.AcquireRequest((keys,), (1,), holder, ttl_ms=ttl_ms, owner=owner)
     return (await stage.konductor.driver.run(permits.acquire(ask, None if wait else 0)))[0]

@@ -37,5 +37,5 @@ async def until_shown(stage, *holders):
 async def guest(stage, namespace, name="p", *, keys=S, **pod):
     """Create a pod that holds a permit, and return its uid."""
     uid = await pods.new(stage, name, namespace=namespace, **pod)
-    await pods.acquire(stage, f"@{namespace}/{name}", pod=name, uid=uid, keys=keys)
+    await pods.acquire(stage, f"@{namespace}/{name}", pod=name, uid=uid, keys=keys, marked=pod.get("labelled", True))
     return uid

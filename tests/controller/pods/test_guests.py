@@ -21,8 +21,8 @@ ASKS = {"konductor.io/acquire-namespace": "warehouse", "konductor.io/acquire-sem
 
 
 async def checked(stage, *living):
-    """Wait until the controller has released the lease of a pod that never was, and assert that these are left."""
-    await pods.acquire(stage, "gone", pod="gone", uid="no-such-uid", keys=S)
+    """Wait until the controller has released the lease of a pod that it never saw, and assert that these are left."""
+    await pods.acquire(stage, "gone", pod="gone", uid="no-such-uid", keys=S, marked=True)
 
     async def is_released():
         status = await stage.konductor.in_namespace("warehouse").semaphore("s").status()
@@ -70,7 +70,7 @@ async def test_a_guest_with_a_client_that_names_no_namespace_is_found_by_its_uid
         assert (await asyncio.wait_for(waiting, 60)).token > other.token
 
 
-async def test_after_a_restore_living_guests_keep_their_leases_and_dead_ones_lose_them(fresh_server):
+async def test_after_a_restore_guests_keep_their_leases_until_their_pods_are_seen_to_end(fresh_server):
     server = fresh_server()
     async with Stage(server.url) as stage:
         async with stage.controller():
@@ -79,10 +79,11 @@ async def test_after_a_restore_living_guests_keep_their_leases_and_dead_ones_los
             for namespace in ("etl", "team-b"):
                 await guest(stage, namespace)
             await until_shown(stage, "@etl/p", "@team-b/p")
-        await pods.delete(stage, "p", "team-b")
         with server.client() as admin:
             admin.flushall()
-        async with stage.controller():
+        async with stage.controller() as controller:
+            await eventually(lambda: controller.view.synced, "it has seen the pods")
+            await pods.delete(stage, "p", "team-b")
             await until_shown(stage, "@etl/p")
             await checked(stage, "@etl/p")
             with pytest.raises(WouldBlock, match="1/1 by this namespace"):

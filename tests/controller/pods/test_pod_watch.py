@@ -54,7 +54,7 @@ async def test_leases_of_pods_without_the_label_end_with_their_pods(any_server: 
         await pods.new(stage, "by-name", labelled=False)
         await pods.acquire(stage, "connected", pod="connected", uid=uid)
         await pods.acquire(stage, "nameless", uid=uid)
-        await pods.acquire(stage, "by-name")
+        await pods.acquire(stage, "by-name", pod="by-name", uid=pods.uid_of(stage, "by-name"))
         await pods.acquire(stage, "laptop")
         await stage.shown("s", Kind.SEMAPHORE, inUse=4)
         await eventually(lambda: len(controller.reclaim._unwatched) == 2, "the API was asked for both pods")

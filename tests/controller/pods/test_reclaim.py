@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import kmock
 import pytest
 
+from konductor_core import Konductor
 from konductor_core.controller.watches.view import Pod
-from konductor_core.flows import presence
+from konductor_core.flows import pod_notes, presence
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
@@ -78,8 +79,8 @@ async def test_a_reclaimed_permit_goes_to_the_next_waiter(any_server: Server) ->
 async def test_leases_of_pods_that_ended_while_no_controller_ran_are_released_at_its_start(any_server: Server) -> None:
     async with Stage(any_server.url) as stage:
         await stage.konductor.semaphore("s").define(2)
-        await pods.acquire(stage, "gone", pod="gone", uid="11111111-0000-4000-8000-000000000001")
-        await pods.acquire(stage, "nameless", uid="11111111-0000-4000-8000-000000000002")
+        await pods.acquire(stage, "gone", pod="gone", uid="11111111-0000-4000-8000-000000000001", marked=True)
+        await pods.acquire(stage, "nameless", uid="11111111-0000-4000-8000-000000000002", marked=True)
         async with stage.controller():
             await only(stage)
 
@@ -97,7 +98,7 @@ async def test_a_running_pod_keeps_its_lease_when_those_of_others_are_released(a
         await pods.acquire(stage, "running", uid=uid, **named)
         async with stage.controller():
             for dead in ("11111111-0000-4000-8000-000000000001", "11111111-0000-4000-8000-000000000002"):
-                await pods.acquire(stage, "gone", uid=dead)
+                await pods.acquire(stage, "gone", uid=dead, marked=True)
                 await eventually(lambda: holders_without(stage, "gone"), "the lease of a pod that is gone is released")
             assert await holders(stage) == {"running"}
 
@@ -107,8 +108,8 @@ async def test_a_new_pod_of_the_same_name_keeps_its_leases_and_takes_over_shared
     async with Stage(any_server.url) as stage:
         await stage.konductor.semaphore("s").define(5)
         dead = "11111111-0000-4000-8000-000000000001"
-        before = await pods.acquire(stage, "a", pod="a", uid=dead)
-        await pods.acquire(stage, "a/0123456789", pod="a", uid=dead)
+        before = await pods.acquire(stage, "a", pod="a", uid=dead, marked=True)
+        await pods.acquire(stage, "a/0123456789", pod="a", uid=dead, marked=True)
         uid = await pods.new(stage, "a")
         await pods.acquire(stage, "a/abcdefabcd", pod="a", uid=uid)
         async with stage.controller():
@@ -126,31 +127,35 @@ async def holders_without(stage: Stage, holder: str) -> bool:
 async def test_a_late_deletion_event_does_not_affect_a_new_pod_of_the_same_name(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.konductor.semaphore("s").define(5)
-        await pods.acquire(stage, "a", pod="a", uid="11111111-0000-4000-8000-000000000001")
+        await pods.acquire(stage, "a", pod="a", uid="11111111-0000-4000-8000-000000000001", marked=True)
         uid = await pods.new(stage, "a")
         await pods.acquire(stage, "a", pod="a", uid=uid)
-        await pods.acquire(stage, "mark", pod="mark", uid="11111111-0000-4000-8000-000000000002")
+        await pods.acquire(stage, "mark", pod="mark", uid="11111111-0000-4000-8000-000000000002", marked=True)
         body = stage.api.get_object(PODS, "etl", "a")
         assert body is not None
         await stage.shown("s", S, inUse=1)
         controller.view.pods.put(ObjectRef("Pod", "etl", "a"), None)  # a late event of the watch
         controller.view.pods.put(ObjectRef("Pod", "etl", "a"), Pod.of(body))
-        await pods.acquire(stage, "mark", pod="mark", uid="11111111-0000-4000-8000-000000000003")
+        await pods.acquire(stage, "mark", pod="mark", uid="11111111-0000-4000-8000-000000000003", marked=True)
         await eventually(lambda: holders_without(stage, "mark"), "the holder `mark`, whose pod never existed, is gone")
         assert await holders(stage) == {"a"}
 
 
-@pytest.mark.extended
-async def test_a_lease_without_a_uid_ends_only_with_a_pod_that_was_seen(any_server: Server) -> None:
-    async with Stage(any_server.url) as stage, stage.controller():
+async def test_a_pod_of_another_cluster_keeps_its_lease_and_one_that_a_former_replica_saw_loses_it(any_server):
+    async with Stage(any_server.url) as stage:
         await stage.konductor.semaphore("s").define(5)
-        await pods.new(stage, "seen")
-        await eventually(lambda: stage.api.get_object(PODS, "etl", "seen"), "the pod exists")
-        await pods.acquire(stage, "seen")
-        await pods.acquire(stage, "laptop")
-        await stage.shown("s", S, inUse=2)
-        await pods.end(stage, "seen")
-        await only(stage, "laptop")
+        uid = await pods.new(stage, "seen", labelled=False)
+        async with stage.controller():
+            await pods.acquire(stage, "runner", pod="runner", uid="11111111-0000-4000-8000-000000000001", ttl_ms=0)
+            await pods.acquire(stage, "seen", pod="seen", uid=uid)
+            await eventually(lambda: stage.konductor.driver.run(pod_notes.installation_of("etl", uid)), "it is noted")
+        await pods.delete(stage, "seen")
+        async with stage.controller():
+            await only(stage, "runner")
+        with Konductor(any_server.url, namespace="etl") as k:
+            assert "its pod is not known in this cluster: only a release ends it" in str(
+                k.explain("semaphore/s").to_dict()
+            )
 
 
 async def test_the_queued_request_of_a_dead_pod_ends(any_server: Server) -> None:

@@ -4,10 +4,11 @@ import pytest
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods import reclaim
+from konductor_core.controller.pods.known_pods import MEMORY, REFRESH
 from konductor_core.controller.pods.reclaim import SETTLE, SWEEP_INTERVAL, Reclaim
-from konductor_core.flows import parked, presence
+from konductor_core.flows import parked, pod_notes, presence
 from konductor_core.storage import keys
-from tests.controller.rules.world import DELETING, containers, pod_key, ref
+from tests.controller.rules.world import DELETING, OURS, containers, pod_key, ref
 
 pytestmark = pytest.mark.skipping_loop
 
@@ -109,7 +110,7 @@ async def test_a_member_leaves_a_shared_lease_when_a_later_pod_has_its_name(worl
     world.add_pod("a", uid="uid-later")
     world.add_pod("b")
     for pod in ("a", "b"):
-        world.hold(S, "a", pod=pod)
+        world.hold(S, "a", pod=pod, installation=OURS)
     await left(world, part)
     assert [user.uid for user in world.handle(S).status().holders[0].users] == ["uid-b"]
 
@@ -128,26 +129,72 @@ async def test_a_lease_that_has_changed_since_the_snapshot_stays(world, successo
     assert world.holders(S) == ["a"]
 
 
-@pytest.mark.parametrize("watched", [True, False])
-@pytest.mark.parametrize("holder", ["a", "a/0123456789"])
-async def test_a_lease_without_a_uid_ends_only_with_a_pod_that_was_seen_alive(world, watched, holder):
+@pytest.mark.parametrize("pod", ["a", ""])
+async def test_a_lease_without_a_uid_outlasts_a_pod_of_its_name(world, pod):
     part = await started(world)
-    world.add_pod("a", watched=watched)
-    world.add_pod("ended-before", phase="Failed")
-    for name in (holder, "ended-before", "laptop"):
-        world.hold(S, name, pod="", uid="")
-    assert len(await left(world, part, seconds=2 * SWEEP_INTERVAL)) == 3
-    world.end_pod("a", watched=watched)
-    await world.wait(SOON if watched else 2 * SWEEP_INTERVAL)
-    assert world.holders(S) == ["ended-before", "laptop"]
-
-
-async def test_a_name_that_no_pod_has_is_looked_up_once(world):
-    part = await started(world)
-    world.hold(S, "laptop", pod="", uid="")
-    await left(world, part, seconds=3 * SWEEP_INTERVAL)
+    world.add_pod("a")
+    world.hold(S, "a", pod=pod, uid="")
     await left(world, part)
-    assert world.api.calls == ["get Pod"]
+    world.end_pod("a")
+    assert (await left(world, part, seconds=2 * SWEEP_INTERVAL), world.api.calls) == (["a"], [])
+
+
+@pytest.mark.parametrize("name", [S, SHARED])
+@pytest.mark.parametrize("pod", ["a", ""], ids=["named", "uid alone"])
+@pytest.mark.parametrize("namesake", [None, "Running", "Failed"])
+@pytest.mark.parametrize("installation", ["", "another", OURS])
+async def test_a_pod_that_no_replica_has_seen_loses_its_lease_only_with_the_mark_of_this_cluster(
+    world, name, pod, namesake, installation
+):
+    part, stays = await started(world), installation != OURS
+    if namesake:
+        world.add_pod(f"{ref(name).namespace}:a", uid="uid-namesake", phase=namesake)
+    world.hold(name, "a/0123456789", pod=pod, uid="uid-a", installation=installation)
+    assert await left(world, part, name) == ["a/0123456789"] * stays
+    calls = list(world.api.calls)
+    assert await left(world, part, name, 3 * SWEEP_INTERVAL) == ["a/0123456789"] * stays
+    assert (world.api.calls, calls.count("list Pod")) == (calls, 1)
+
+
+@pytest.mark.parametrize("installation", ["", OURS])
+async def test_a_pod_of_another_namespace_keeps_its_lease_until_it_ends(world, installation):
+    part = await started(world)
+    world.add_pod("ci:runner", watched=False)
+    world.hold(S, "runner", installation=installation)
+    assert await left(world, part, seconds=2 * SWEEP_INTERVAL) == ["runner"]
+    world.remove_pod("ci:runner", watched=False)
+    await world.wait(2 * SWEEP_INTERVAL)
+    assert world.holders(S) == []
+
+
+@pytest.mark.parametrize("watched", [True, False])
+@pytest.mark.parametrize("meanwhile", ["nothing", "a day", "a loss of the note"])
+async def test_the_next_leader_knows_the_pods_that_this_one_has_seen(world, watched, meanwhile):
+    part = world.start(Reclaim(world.view, world.api, world.store, world.faults, sweep_interval=MEMORY / 2))
+    world.handle(S).define(1)
+    world.add_pod("a", watched=watched)
+    world.hold(S, "a", ttl_ms=0)
+    await left(world, part)
+    if meanwhile == "a day":
+        await world.wait(pod_notes.NOTE_TTL / 1000 + REFRESH)
+    elif meanwhile == "a loss of the note":
+        world.redis.delete(keys.pod("etl", "uid-a"))
+        part.repeat("etl")
+        await world.wait(SOON)
+    await world.stop()
+    world.remove_pod("a")
+    assert await left(world, await started(world)) == []
+
+
+async def test_a_standby_remembers_a_deleted_pod_for_a_while(world):
+    part = Reclaim(world.view, world.api, world.store, world.faults)
+    world.handle(S).define(2)
+    for name in ("long-ago", "just-now"):
+        await world.wait(MEMORY + 1)
+        world.add_pod(name)
+        world.hold(S, name)
+        world.remove_pod(name)
+    assert await left(world, world.start(part)) == ["long-ago"]
 
 
 async def test_pods_without_a_watch_are_asked_for_in_turn(world, monkeypatch):
@@ -171,7 +218,7 @@ async def test_leases_with_a_uid_alone_are_judged_by_one_list_of_all_pods(world)
     world.add_pod("team-b:runs", watched=False)
     world.add_pod("ended", phase="Failed", watched=False)
     for name in ("runs", "ended", "gone"):
-        world.hold(S, f"holder-{name}", pod="", uid=f"uid-{name}")
+        world.hold(S, f"holder-{name}", pod="", uid=f"uid-{name}", installation=OURS)
     assert await left(world, part) == ["holder-runs"]
     await left(world, part, seconds=2 * SWEEP_INTERVAL)
     assert world.api.calls.count("list Pod") == 1
@@ -182,7 +229,7 @@ async def test_leases_with_a_uid_alone_are_judged_by_one_list_of_all_pods(world)
 
 async def test_leases_with_a_uid_alone_stay_while_the_api_is_away(world):
     part = await started(world)
-    world.hold(S, "gone", pod="", uid="uid-gone")
+    world.hold(S, "gone", pod="", uid="uid-gone", installation=OURS)
     world.api.is_down = True
     assert await left(world, part) == ["gone"]
     world.api.is_down = False
@@ -245,7 +292,7 @@ async def test_an_object_that_cannot_be_read_is_reported_and_delays_no_other(wor
         world.add_pod(name)
         world.hold(S, name)
     await world.show(part, S, holders=1)
-    world.hold(SHARED, "gone", pod="", uid="uid-gone")
+    world.hold(SHARED, "gone", pod="", uid="uid-gone", installation=OURS)
     world.redis.set(keys_of(ref(S)).meta, "junk")
     part.note(ref(SHARED), world.handle(SHARED).status())
     await world.wait(SOON)
@@ -259,7 +306,6 @@ async def test_nothing_is_remembered_of_a_lease_that_has_ended(world, end):
     part = await started(world)
     world.add_pod("a")
     world.hold(S, "a")
-    world.hold(S, "a/0123456789", pod="", uid="")
     await world.show(part, S)
     getattr(world.handle(S), end)()
     await world.show(part, S)
@@ -268,8 +314,6 @@ async def test_nothing_is_remembered_of_a_lease_that_has_ended(world, end):
     holdings = part._holdings
     assert not (holdings._by_key)
     assert not (holdings._by_pod)
-    assert not (holdings.pods)
-    assert not (part._seen_alive)
     assert not (world.api.calls)
 
 
@@ -313,7 +357,9 @@ async def test_the_end_of_a_keeper_is_noticed_within_the_time_that_its_app_may_l
 @pytest.mark.parametrize("ttl_ms", [None, presence.PRESENCE_TTL + 1_000])
 async def test_a_sign_of_life_that_no_keeper_would_write_does_not_count(world, ttl_ms):
     part = await started(world)
+    world.add_pod("a")
     world.hold(S, "a")
+    world.remove_pod("a")
     world.redis.set(keys.alive("etl", "uid-a"), "1", px=ttl_ms)
     assert await left(world, part, seconds=0.1) == []
 
@@ -337,14 +383,15 @@ async def test_the_request_of_an_ended_pod_leaves_the_queue(world, request_id):
     "name,uid,stays",
     [
         (S, "", True),
-        (S, "uid-gone", False),
+        (S, "uid-former", False),
+        (S, "uid-gone", True),
         (S, "uid-a", True),
         (SHARED, "uid-gone", True),
         (SHARED, "uid-elsewhere", True),
     ],
-    ids=["outside pods", "gone", "not seen yet", "perhaps a guest", "a guest"],
+    ids=["outside pods", "ended", "of another cluster", "not seen yet", "perhaps a guest", "a guest"],
 )
-async def test_a_request_ends_only_if_its_pod_must_be_where_none_runs(world, name, uid, stays):
+async def test_a_request_ends_only_with_a_known_pod(world, name, uid, stays):
     part = await started(world, permits=1)
     world.hold(name, "laptop", pod="", uid="")
     world.add_pod("team-b:a", uid="uid-elsewhere")
@@ -359,32 +406,21 @@ async def test_a_request_ends_only_if_its_pod_must_be_where_none_runs(world, nam
 async def test_the_request_of_a_guest_that_has_gone_leaves_the_queue(world):
     part = await started(world, permits=1)
     world.hold(SHARED, "laptop", pod="", uid="")
+    world.add_pod("team-b:a")
     world.queue(SHARED, "@team-b/a", pod="a")
+    world.remove_pod("team-b:a")
     await left(world, part, SHARED)
     assert world.waiters(SHARED) == []
 
 
-@pytest.mark.parametrize("uid", ["uid-a", ""])
-async def test_the_sweep_ends_a_lease_whose_pod_has_gone_without_an_event(world, uid):
+async def test_the_sweep_ends_a_lease_whose_pod_has_gone_without_an_event(world):
     world.add_pod("a")
     part = await started(world)
-    world.hold(S, "a", uid=uid)
+    world.hold(S, "a")
     assert await left(world, part) == ["a"]
     world.remove_pod("a", watched=False)
     world.view.pods.put(pod_key("a"), None, silently=True)
     await world.wait(SWEEP_INTERVAL + SOON)
-    assert world.holders(S) == []
-
-
-async def test_leases_without_a_uid_end_with_each_of_several_pods_that_are_not_watched(world):
-    part = await started(world)
-    for name in "ab":
-        world.add_pod(name, watched=False)
-        world.hold(S, name, uid="")
-    assert await left(world, part) == ["a", "b"]
-    for name in "ab":
-        world.remove_pod(name, watched=False)
-    await world.wait(2 * SWEEP_INTERVAL)
     assert world.holders(S) == []
 
 

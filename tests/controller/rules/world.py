@@ -33,11 +33,13 @@ from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, KE
 from konductor_core.values.durations import HOUR, rfc3339
 from konductor_core.values.guests import SHARED_WITH
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.process import Owner
 
 START = 1_800_000_000
 """The time of Redis when a test begins, in seconds."""
 MOMENT = 0.001
+OURS = "our-installation"
 RUNS = {"running": {}}
 DELETING = {"metadata": {"deletionTimestamp": rfc3339(START * 1000)}}
 
@@ -54,11 +56,11 @@ def pod_key(name):
     return ObjectRef("Pod", namespace or "etl", name)
 
 
-def containers(*, keeper=RUNS, app=RUNS):
+def containers(*, keeper=RUNS, app=RUNS, keeper_restarts=0):
     """Return the patch that gives the keeper and the app of a pod these states."""
     return {
         "status": {
-            "initContainerStatuses": [{"name": KEEPER, "state": keeper}],
+            "initContainerStatuses": [{"name": KEEPER, "state": keeper, "restartCount": keeper_restarts}],
             "containerStatuses": [{"name": "app", "state": app}],
         }
     }
@@ -190,6 +192,7 @@ class World:
         self.notices = Notices()
         self.faults = Faults(self.notices, Mock())
         self.nodes = UnreadyNodes(self.api)
+        self.view.namespaces.put(ID_NAMESPACE, Namespace.of({"metadata": {"name": ID_NAMESPACE, "uid": OURS}}))
         self.add_namespace("etl")
         self.add_namespace("warehouse", "etl,team-b")
 
@@ -250,10 +253,10 @@ class World:
         key = ref(name)
         return getattr(self.k.in_namespace(key.namespace), key.kind.lower())(key.name, key=key.key or None)
 
-    def request(self, names, holder, *, pod=None, uid=None, ttl_ms=HOUR, **terms):
+    def request(self, names, holder, *, pod=None, uid=None, ttl_ms=HOUR, installation="", **terms):
         """Return a request for one permit of each object, by default from the pod with the holder's name."""
         pod = holder if pod is None else pod
-        owner = Owner(pod, f"uid-{pod}" if uid is None else uid, "")
+        owner = Owner(pod, f"uid-{pod}" if uid is None else uid, installation=installation)
         keys = tuple(keys_of(ref(name)) for name in names.split())
         return permits.AcquireRequest(keys, (1,) * len(keys), holder, ttl_ms=ttl_ms, owner=owner, **terms)
 
