@@ -35,6 +35,7 @@ from konductor_core.controller.pods.arrivals.blocked import Blocked
 from konductor_core.controller.pods.arrivals.counting import Arrivals
 from konductor_core.controller.pods.arrivals.ledger import Ledger
 from konductor_core.controller.pods.holds import Holds
+from konductor_core.controller.pods.lease_audit import LeaseAudit
 from konductor_core.controller.pods.long_waits import LongWaits
 from konductor_core.controller.pods.lost_leases import LostLeases
 from konductor_core.controller.pods.obstacles.reports import Obstacles
@@ -148,6 +149,7 @@ class Controller:
         self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
         self.lost_leases = LostLeases(view, api, notices, self._nodes)
         self.events.listeners.append(self.lost_leases.hear)
+        self.lease_audit = LeaseAudit(view, store, self.lost_leases)
         self.obstacles = Obstacles(view, api, store, notices, self.stalls, nodes=self._nodes)
         self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
         self.functions = FunctionLoader(self._redis, store, view)
@@ -241,6 +243,7 @@ class Controller:
                         self._nodes,
                         self.holds,
                         self.superseded_pods,
+                        self.lease_audit,
                     ),
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))

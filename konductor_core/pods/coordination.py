@@ -141,12 +141,12 @@ class Coordination:
         """Tell if the pod waits for the others at a barrier at which it arrives: it is a worker of a gang."""
         return arrive.kind is Kind.BARRIER and any(each.id == arrive.id for each in self.waits)
 
-    def holder_of(self, pod: str, uid: str) -> str:
-        """Return the holder of an unscheduled pod: the annotation with its variables replaced, or the pod's name.
+    def holder_of(self, pod: str, uid: str, node: str = "") -> str:
+        """Return the holder of a pod: the annotation with its variables replaced, or the pod's name.
 
         Raises `InvalidInput` if that is no holder.
         """
-        values = {"POD_NAME": pod, "POD_UID": uid, "NODE_NAME": ""}
+        values = {"POD_NAME": pod, "POD_UID": uid, "NODE_NAME": node}
         return check_holder(PLACEHOLDER.sub(lambda match: values[match[1]], self.holder)) if self.holder else pod
 
     def hold_holder(self, job: str, uid: str) -> str:

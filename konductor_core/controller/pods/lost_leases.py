@@ -23,7 +23,7 @@ from konductor_core.pods.annotations import LEASE_LOST, STOPPED, Annotation
 from konductor_core.pods.coordination import Coordination
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.nodes import UnreadyNodes
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["LostLeases"]
+__all__ = ["LostLeases", "cause_of", "wanted_by"]
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +58,8 @@ class LostLeases:
     """`note` must be called with every snapshot and `hear` with every history event. Repeated calls do no harm.
 
     A pod of the namespace can write a report about another pod, so a report counts only if a snapshot has shown that
-    lease.
+    lease. Each function in `doubted` is called with a pod that is reported to have lost a lease of its annotations
+    that none has shown.
     """
 
     def __init__(self, view: View, api: KubernetesClient, notices: Notices, nodes: UnreadyNodes) -> None:
@@ -75,6 +76,7 @@ class LostLeases:
         self._lost: dict[str, dict[ObjectRef, str]] = {}
         """How each lost lease has ended, by the uid of its pod."""
         self._pods = {pod.uid: key for key, pod in view.pods.items.items()}
+        self.doubted: list[Callable[[ObjectRef], None]] = []
         view.pods.listeners.append(self._pod_changed)
         nodes.listeners.append(self._node_changed)
 
@@ -84,7 +86,7 @@ class LostLeases:
             for each in resource.status.get("holders") or []:
                 for uid in (member.get("uid", "") for member in each.get("members") or [each]):
                     if key not in self._held.get(uid, ()):
-                        self._hold(uid, key, _Lease(each.get("holder", ""), each.get("token", 0)))
+                        self.hold(uid, key, each.get("holder", ""), each.get("token", 0))
         await self._queue.run()
 
     def still_running(self) -> Counter[str]:
@@ -98,16 +100,18 @@ class LostLeases:
             return
         for each in sorted(status.holders, key=attrgetter("token")):
             for user in each.users:
-                self._hold(user.uid, key, _Lease(each.holder, each.token, each.since_ms))
+                self.hold(user.uid, key, each.holder, each.token, each.since_ms)
         known = self._objects.get(key)
         if known and known.created_ms != status.created_ms and len(status.holders) == status.holders_total:
             known.created_ms = status.created_ms
             for holder in known.uids.keys() - {each.holder for each in status.holders}:
                 for pod, lease in self._relying(key, holder):
                     if 0 < lease.since_ms <= status.created_ms and not pod.containers.keeper_runs:
-                        self._lose(pod, key, "the object was reset or made anew")
+                        self.lose(pod, key, "the object was reset or made anew")
 
-    def _hold(self, uid: str, key: ObjectRef, lease: _Lease) -> None:
+    def hold(self, uid: str, key: ObjectRef, holder: str, token: int, since_ms: int = 0) -> None:
+        """Record a lease of a pod."""
+        lease = _Lease(holder, token, since_ms)
         if uid and self._held[uid].get(key, lease).holder == lease.holder:
             self._held[uid][key] = lease
             self._objects[key].uids[lease.holder].add(uid)
@@ -146,16 +150,17 @@ class LostLeases:
         key = key._replace(key=event.key or "")
         if event.type == "lost" and (pod := self._pod(pod_of_loss(event.detail or "") or "")):
             if key in self._held.get(pod.uid, ()) and key.namespace in _namespaces_of(pod):
-                self._lose(pod, key, f"its keeper reports that {reason_of_loss(event.detail or '')}")
+                self.lose(pod, key, cause_of(event))
+            elif _acquires(pod, key):
+                for listener in self.doubted:
+                    listener(pod.key)
             else:
                 log.warning("%s: ignored a report that it lost %s, which it never held", pod.key, key.id)
         elif event.type in {"expired", "force-released"}:
             for pod, lease in self._relying(key, event.holder or ""):
                 is_later = (event.until_ms or event.at_ms) > lease.since_ms  # an expiry has no token
                 if event.token == lease.token or (not event.token and is_later):
-                    is_forced = event.type == "force-released"
-                    cause = f"it was released by force, {event.detail}" if is_forced else "it expired without a renewal"
-                    self._lose(pod, key, cause)
+                    self.lose(pod, key, cause_of(event))
 
     def _relying(self, key: ObjectRef, holder: str) -> Iterator[tuple[Pod, _Lease]]:
         """Yield the pods whose apps rely on a holder's lease. Before its app may start, a pod acquires it again."""
@@ -163,7 +168,8 @@ class LostLeases:
             if (pod := self._pod(uid)) and pod.containers.is_initialized and _acquires(pod, key):
                 yield pod, self._held[uid][key]
 
-    def _lose(self, pod: Pod, key: ObjectRef, cause: str) -> None:
+    def lose(self, pod: Pod, key: ObjectRef, cause: str) -> None:
+        """Act on the loss of a pod's lease, once."""
         if key not in self._lost.setdefault(pod.uid, {}):
             self._lost[pod.uid][key] = printable(cause)
             self._queue.add(pod.key)
@@ -178,12 +184,12 @@ class LostLeases:
             return
         if deletes:
             outcome = f"; the pod is being deleted, as {Annotation.ON_LOST} asks"
-        elif _wanted(pod).on_lost == "continue":
+        elif wanted_by(pod).on_lost == "continue":
             outcome = f"; it works on, maybe beside the next holder: stop it, or set {Annotation.ON_LOST}"
         else:
             outcome = ""
         if is_stranded:
-            stops = "only its keeper's signal" if _wanted(pod).on_lost == "signal" else "no deletion"
+            stops = "only its keeper's signal" if wanted_by(pod).on_lost == "signal" else "no deletion"
             outcome += f"; its node {pod.node} is not ready, so {stops} stops the app: check that the node is off"
         for lost, cause in tuple(self._lost[pod.uid].items()):
             message = f"lost its lease of {lost.relative_to(pod.key.namespace)}: {cause}{outcome}"
@@ -195,23 +201,37 @@ class LostLeases:
             await self._api.delete(pod.key, pod.uid)
 
 
+def cause_of(event: Event) -> str:
+    """Return how an event has made a holder lose its lease; nothing for an event that is no loss."""
+    causes = {
+        "lost": f"its keeper reports that {reason_of_loss(event.detail or '')}",
+        "force-released": f"it was released by force, {event.detail}",
+        "expired": "it expired without a renewal",
+    }
+    return causes.get(event.type, "")
+
+
 def _must_go(pod: Pod) -> bool:
-    """Tell if a pod is to be deleted. A signal is not enough if the kubelet restarts the app, or nobody can send it."""
-    on_lost, containers = _wanted(pod).on_lost, pod.containers
-    is_unsignalled = containers.app_runs and not containers.keeper_runs
+    """Tell if a pod is to be deleted. A signal is not enough if the kubelet restarts the app, or nobody can send it.
+
+    A keeper that has restarted may know of no lease: the reboot of a node empties its volume.
+    """
+    on_lost, containers = wanted_by(pod).on_lost, pod.containers
+    is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
     return on_lost == "delete-pod" or (on_lost == "signal" and (pod.restarts or is_unsignalled))
 
 
 def _acquires(pod: Pod, key: ObjectRef) -> bool:
-    return any(each.ref(pod.key.namespace) == key for each in _wanted(pod).acquires)
+    return any(each.ref(pod.key.namespace) == key for each in wanted_by(pod).acquires)
 
 
 def _namespaces_of(pod: Pod) -> set[str]:
     """Return the namespaces in which a pod's keeper holds leases. Its uid is known to all guests of a shared one."""
-    return {pod.key.namespace, _wanted(pod).acquire_namespace}
+    return {pod.key.namespace, wanted_by(pod).acquire_namespace}
 
 
-def _wanted(pod: Pod) -> Coordination:
+def wanted_by(pod: Pod) -> Coordination:
+    """Return what the annotations of a pod ask for; nothing if they are malformed."""
     try:
         return pod.coordination
     except InvalidInput:

@@ -29,6 +29,7 @@ class Containers(NamedTuple):
     has_started: bool = False
     app_runs: bool = False
     keeper_runs: bool = False
+    keeper_has_restarted: bool = False
     stuck: str = ""
     reason: str = ""
 
@@ -40,12 +41,14 @@ class Containers(NamedTuple):
         unstarted = [container for container in own if not _has_started(container)]
         has_begun = len(unstarted) < len(own)
         is_initialized = has_begun or status.get("phase") == "Running" or conditions.get("Initialized") == "True"
+        keeper: Mapping[str, Any] = next((container for container in init if container.get("name") == KEEPER), {})
         containers = cls(
             is_initialized=is_initialized,
             has_sandbox=has_begun or any(map(_has_started, init)) or conditions.get(_SANDBOX) == "True",
             has_started=has_begun and not unstarted,
             app_runs=any(map(_runs, own)),
-            keeper_runs=any(container.get("name") == KEEPER and _runs(container) for container in init),
+            keeper_runs=_runs(keeper),
+            keeper_has_restarted=bool(keeper.get("restartCount")),
         )
         for container in unstarted if has_begun else (*init, *own):
             waiting = _state(container).get("waiting") or {}

@@ -62,6 +62,7 @@ def node_fails(world, name="node-1"):
         ("signal", {}, ""),
         ("signal", RESTARTS, DELETED),
         ("signal", KEEPER_DOWN, DELETED),
+        ("signal", containers(keeper_restarts=1), DELETED),
         ("signal", containers(keeper=WAITS, app={"terminated": {"exitCode": 0}}), ""),
     ],
 )

@@ -1,0 +1,136 @@
+"""Compares started pods with Redis, for lost leases that no event will report any more.
+
+A new leader compares all of them: the loss may have happened while no replica was active. Later it compares a pod whose
+app starts after a restart of the keeper, since a kubelet can skip the acquire container after the reboot of its node.
+It also compares a pod whose keeper reports the loss of a lease that no snapshot has shown.
+"""
+
+from __future__ import annotations
+
+from operator import attrgetter
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.pods.lost_leases import cause_of, wanted_by
+from konductor_core.controller.pods.reclaim import ALL_HOLDERS
+from konductor_core.controller.work_queue import WorkQueue
+from konductor_core.errors import Unavailable
+from konductor_core.flows import objects, upkeep
+from konductor_core.flows.leases import pod_of_loss
+from konductor_core.models import PermitStatus, SemaphoreSpec
+from konductor_core.pods.annotations import ENABLED_LABEL
+from konductor_core.values.guests import holder_in
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.pods.lost_leases import LostLeases
+    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.models import Event
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["LeaseAudit"]
+
+HISTORY: Final = 1_000
+RESTORING: Final = 1.0
+"""Seconds until the next look at a pod whose leases are not restored yet."""
+STATUS_DELAY: Final = 30.0
+"""Seconds in which a kubelet reports that an app has ended. Its keeper has released the lease by then."""
+_ENDS: Final = frozenset({"expired", "force-released", "released", "left", "reclaimed"})
+
+
+class LeaseAudit:
+    """Tells `lost_leases` of the leases that pods have, and of those that they have lost."""
+
+    def __init__(self, view: View, store: Store, lost_leases: LostLeases) -> None:
+        self._view = view
+        self._store = store
+        self._lost_leases = lost_leases
+        self._queue: WorkQueue[ObjectRef] = WorkQueue(
+            self._work, workers=2, group=attrgetter("namespace"), outages=(Unavailable,)
+        )
+        self._untraced: dict[ObjectRef, str] = {}
+        """The uid of each pod that lacked a lease at the last look, without a trace of its end."""
+        view.pods.listeners.append(self._pod_changed)
+        lost_leases.doubted.append(self._queue.add)
+
+    async def run(self) -> None:
+        """Compare until cancelled."""
+        self._untraced.clear()
+        for key, pod in self._view.pods.items.items():
+            if _relies_on_leases(pod):
+                self._queue.add(key)
+        await self._queue.run()
+
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        if after is None:
+            self._queue.forget(key)
+            self._untraced.pop(key, None)
+            return
+        has_changed = before is not None and before.containers != after.containers
+        if has_changed and after.containers.keeper_has_restarted and after.containers.app_runs:
+            self._queue.add(key)
+
+    async def _work(self, key: ObjectRef) -> float | None:
+        pod, untraced_uid = self._view.pod(key), self._untraced.pop(key, None)
+        if pod is None or not _relies_on_leases(pod):
+            self._queue.forget(key)
+            return None
+        wanted, untraced = wanted_by(pod), []
+        for ref in (acquire.ref(key.namespace) for acquire in wanted.acquires):
+            if not await self._store.run(upkeep.is_marked(ref.namespace)):
+                return RESTORING if self._view.is_in_use(ref.namespace, ENABLED_LABEL) else None
+            if not await self._account_for(pod, ref):
+                untraced.append(ref)
+        # An app that may release its leases itself, or that has just ended, lacks them for a good reason.
+        if not untraced or wanted.api or wanted.early_release or not pod.containers.app_runs:
+            return None
+        if untraced_uid != pod.uid:
+            self._untraced[key] = pod.uid
+            return STATUS_DELAY
+        for ref in untraced:
+            self._lost_leases.lose(pod, ref, "Redis no longer has it")
+        return None
+
+    async def _account_for(self, pod: Pod, ref: ObjectRef) -> bool:
+        """Pass on a pod's lease or its loss. Return False if the lease is missing, and the history does not say why."""
+        holder = _holder_of(pod, ref.namespace)
+        if lease := await self._store.run(upkeep.lease_of(keys_of(ref), holder)):
+            self._lost_leases.hold(pod.uid, ref, holder, *lease)
+            return True
+        status = await self._store.read(ref, holders=ALL_HOLDERS)  # this ends an expired lease, or gives it its grace
+        defined = status or await self._store.glance(ref.parent)
+        if defined is None or (isinstance(defined.spec, SemaphoreSpec) and defined.spec.window_ms):
+            return True  # a deleted object has no next holder, and a start no lease
+        for held in status.holders if isinstance(status, PermitStatus) else ():
+            if held.holder == holder or any(user.uid == pod.uid for user in held.users):
+                self._lost_leases.hold(pod.uid, ref, held.holder, held.token, held.since_ms)
+                return True
+        end = _last_end(await self._store.run(objects.events(keys_of(ref), HISTORY, None)), holder, pod.uid)
+        if end is not None and (cause := cause_of(end)):
+            self._lost_leases.lose(pod, ref, cause)
+        return end is not None
+
+
+def _relies_on_leases(pod: Pod) -> bool:
+    return pod.containers.is_initialized and not (pod.ended or pod.deleting) and bool(wanted_by(pod).acquires)
+
+
+def _holder_of(pod: Pod, namespace: str) -> str:
+    """Return the name under which the acquire container of a pod holds the leases of a namespace."""
+    wanted = wanted_by(pod)
+    name = wanted.hold_holder(pod.job, pod.job_uid) or wanted.holder_of(pod.key.name, pod.uid, pod.node)
+    return holder_in(namespace, pod.key.namespace, name)
+
+
+def _last_end(history: Sequence[Event], holder: str, uid: str) -> Event | None:
+    """Return the event that has ended the last lease of a holder, or the later report of the pod's keeper."""
+    for event in reversed(history):
+        if event.type == "lost" and pod_of_loss(event.detail or "") == uid:
+            return event
+        if event.holder == holder and event.type in _ENDS:
+            return event
+        if event.holder == holder and event.type == "granted":
+            break
+    return None
