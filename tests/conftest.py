@@ -182,6 +182,9 @@ class SharedServers:
         for each in server.nodes if isinstance(server, ClusterSet) else [server]:
             with each.client() as client:
                 client.flushall()
+                for rule in client.acl_list():  # the users of a controller outlast its data, and claim the server
+                    if "konductor:made-by:" in rule:
+                        client.acl_deluser(rule.split()[1])
         return server
 
 

@@ -1,6 +1,7 @@
 """One replica of the controller: its parts, and when they run.
 
-Every replica watches the cluster, serves HTTP and sends the pulse. Only the active one reconciles objects.
+Every replica watches the cluster and serves HTTP. While Redis belongs to this installation, it also sends the pulse and
+takes part in the election. Only the active one reconciles objects.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from konductor_core.controller.datastore.redis_tls import RedisTls
 from konductor_core.controller.datastore.redis_users import RedisUsers
 from konductor_core.controller.datastore.store import Store
 from konductor_core.controller.datastore.usage import Usage
+from konductor_core.controller.installation.claim import Claim
 from konductor_core.controller.leader import Leader
 from konductor_core.controller.objects.gates import GateController
 from konductor_core.controller.objects.limits import ObjectLimit
@@ -61,6 +63,7 @@ from konductor_core.kube_client import ApiUnavailable, Scope
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.settings.redis_url import with_client_name
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.installation import TAKEOVER_GUIDE
 
 if TYPE_CHECKING:
     from kubernetes.aio.client import Configuration
@@ -94,7 +97,7 @@ class Controller:
         self.store = Store(self._redis)
         self.api = connect(configuration, self.metrics.called)
         self.listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self._resources = Watch(self.view, configuration, self._relisted)
+        self._resources = Watch(self.view, configuration, self._check_all)
         self._pods = PodWatch(self.view, self.api)
         self._namespaces = Reflector(self.api, Scope("Namespace"), self.view.namespaces, Namespace.of)
         self._nodes = UnreadyNodes(self.api)
@@ -113,13 +116,15 @@ class Controller:
         )
         add = self.queue.add
         self._notices = notices = Notices(api, store, settings.instance)
-        self.redis_users = RedisUsers(self._redis)
+        self.redis_users = RedisUsers(self._redis, lambda: view.installation)
+        self.claim = Claim(view, store, self.redis_users, notices, has_users=settings.tenancy == "isolated")
         self.redis_check = RedisCheck(
             store,
             Usage(self.redis_users),
             self.metrics,
             has_users=settings.tenancy == "isolated",
             evicts=self._report_eviction,
+            may_write=lambda: self.claim.stands,
         )
         self.api_check = ApiCheck(api, settings.redis.namespace)
         self.faults = Faults(notices, self.metrics)
@@ -178,6 +183,7 @@ class Controller:
             guests=guests,
             clear=usage.clear,
             await_move=self.pulse.await_move,
+            adopted=self._check_all,  # the namespace's objects of koncli need mirrors
             notices=notices,
             settings=settings.redis,
             tenancy=settings.tenancy,
@@ -192,13 +198,21 @@ class Controller:
         async with self.store, self.api, self.redis_users, self.functions, asyncio.TaskGroup() as tasks:
             tasks.create_task(http.run(self._settings.host, self._settings.port, self.listening.set_result))
             tasks.create_task(keep_running(self.redis_check.run, "the check of Redis"))
-            tasks.create_task(keep_running(self.functions.run, "loading functions"))  # an election needs them
             await retry(partial(kinds_in_use, self.api), "waiting for the Kubernetes API")
             tasks.create_task(keep_running(self.api_check.run, "the check of the Kubernetes API"))
             tasks.create_task(self._watch_resources())
-            for watch in (self._pods, self._namespaces, self.ledger):
+            tasks.create_task(keep_running(self._namespaces.run, "the watch of namespaces"))
+            await self._namespaces.synced.wait()  # requests for pods name the installation, which is a namespace's uid
+            for watch in (self._pods, self.ledger):
                 tasks.create_task(keep_running(watch.run, type(watch).__name__))
             await keep_running(self._list_everything, "listing the objects of the cluster")
+            tasks.create_task(keep_running(self.claim.run, "the claim of Redis"))
+            tasks.create_task(self.claim.while_it_stands(self._use_redis))
+
+    async def _use_redis(self) -> None:
+        """Run the parts that write to Redis, until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(keep_running(self.functions.run, "loading functions"))  # an election needs them
             tasks.create_task(keep_running(self.pulse.run, "the pulse"))
             tasks.create_task(self.leader.run())
 
@@ -211,12 +225,11 @@ class Controller:
                 log.warning("%s; starting them again", error)
             await asyncio.sleep(WATCH_PAUSE)
             await retry(partial(kinds_in_use, self.api), "waiting for the Kubernetes API")
-            self._relisted()
+            self._check_all()
 
     async def _list_everything(self) -> None:
         """Wait for the watches, then list all resources once, in case one has changed before its watch ran."""
         await self._pods.synced.wait()
-        await self._namespaces.synced.wait()
         while not self.view.synced:
             used = await retry(partial(kinds_in_use, self.api), "looking for the objects of the cluster")
             if await self._resources.hears(used):
@@ -227,6 +240,7 @@ class Controller:
 
     async def _work(self) -> None:
         """Run the parts that only the active replica has, until cancelled."""
+        await self.claim.confirm()
         self.metrics.active.set(1)
         for key, resource in self.view.resources.items.items():
             if resource.is_in_use:  # its pods may have ended while no replica was active
@@ -340,6 +354,7 @@ class Controller:
         self.metrics.data_losses.inc()
         self.sweep.request()
         self.arrivals.repeat(namespace)
+        self.reclaim.repeat(namespace)
 
     async def _report_eviction(self) -> None:
         """Update the condition of all objects, and write an Event about the controller's semaphore."""
@@ -352,7 +367,7 @@ class Controller:
             with suppress(Unavailable):
                 await self._notices.tell(about, resource.uid if resource else "", EVICTS, text)
 
-    def _relisted(self) -> None:
+    def _check_all(self) -> None:
         if self.leader.leads:
             self.sweep.request()
 
@@ -379,7 +394,13 @@ class Controller:
         later outage makes no replica unready, as another one could do no more.
         """
         problems = [] if self.view.synced else ["the objects of the cluster are not listed yet"]
-        return problems if self.redis_check.answered else [*problems, self.redis_check.outage]
+        if not self.redis_check.answered:
+            problems.append(self.redis_check.outage)
+        elif self.claim.refusal:
+            problems.append(f"{self.claim.refusal}: {TAKEOVER_GUIDE}")
+        elif self.view.synced and not self.claim.stands:
+            problems.append("Redis has not accepted the ID of this installation yet")
+        return problems
 
     def _metrics_text(self) -> bytes:
         self.metrics.backlog.set(self._backlog())

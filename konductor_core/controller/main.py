@@ -45,8 +45,11 @@ LIBRARY_LEVELS: Final = {
 """Minimum levels of noisy libraries: kopf logs each attempt of each watch while the API is unavailable."""
 
 
-@click.command(
-    "konductor-controller", context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100}
+@click.group(
+    "konductor-controller",
+    invoke_without_command=True,
+    subcommand_metavar="[COMMAND]",
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
 )
 @click.option("--redis-url", metavar="URL", help="URL of Redis. [KONDUCTOR_REDIS_URL]")
 @click.option("-n", "--namespace", metavar="NAME", help="Namespace of the controller. [POD_NAMESPACE]")
@@ -168,14 +171,39 @@ LIBRARY_LEVELS: Final = {
     help="Format of log lines. [KONDUCTOR_LOG_FORMAT]",
 )
 @click.version_option(__version__, message="%(prog)s %(version)s")
-def command(log_level: str, log_format: str, **options: Any) -> None:  # noqa: ANN401 - click's options
+@click.pass_context
+def command(run: click.Context, /, log_level: str, log_format: str, **options: Any) -> None:  # noqa: ANN401 - click's options
     """Reconcile Konductor's custom resources with Redis, and release the leases of ended pods.
 
     The program runs in the cluster with the rights of its ServiceAccount. One replica is active, the others stand by.
     The connection to Redis is configured as for koncli, with KONDUCTOR_REDIS_URL and related variables.
     """
     set_up_logging(log_level, log_format, LIBRARY_LEVELS)
-    raise SystemExit(asyncio.run(_run(_settings(options))))
+    run.obj = _settings(options)
+    if run.invoked_subcommand is None:
+        raise SystemExit(asyncio.run(_run(run.obj)))
+
+
+@command.command("take-over")
+@click.pass_obj
+def take_over(settings: ControllerSettings) -> None:
+    """Move Redis with its state from another cluster to this one, whose controller then starts.
+
+    The controller of the other cluster stands down. Resources of this cluster adopt the objects of their names.
+    """
+    from konductor_core.controller.installation import commands
+
+    asyncio.run(commands.take_over(settings))
+
+
+@command.command("unadopted")
+@click.option("--delete", is_flag=True, help="Delete those that are not in use.")
+@click.pass_obj
+def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
+    """List the objects and Redis users of a takeover that this cluster has not adopted."""
+    from konductor_core.controller.installation import commands
+
+    asyncio.run(commands.unadopted(settings, delete=delete))
 
 
 def _settings(options: dict[str, Any]) -> ControllerSettings:
@@ -262,6 +290,8 @@ def main() -> int:
         return _refuse(error.format_message(), "see konductor-controller --help")
     except InvalidInput as error:
         return _refuse(error.message, error.hint)
+    except KonductorError as error:
+        return _refuse(error.message, error.hint, error.exit_code)
     except SystemExit as end:
         return end.code if isinstance(end.code, int) else 1
     except (click.Abort, KeyboardInterrupt):
@@ -273,10 +303,10 @@ def main() -> int:
     return 0
 
 
-def _refuse(message: str, hint: str | None) -> int:
-    """Print why the program cannot start; return the exit code."""
+def _refuse(message: str, hint: str | None, code: int = USAGE) -> int:
+    """Print why the program cannot do its work; return the exit code."""
     sys.stderr.write(f"error: {message}\n" + (f"hint: {hint}\n" if hint else ""))
-    return USAGE
+    return code
 
 
 if __name__ == "__main__":

@@ -93,6 +93,13 @@ def _kubeconfig(server: str) -> dict[str, object]:
     }
 
 
+def command_of(stage: Stage, directory: Path) -> list[str]:
+    """Return the program with the API and the Redis of a stage, for one of its commands."""
+    kubeconfig = directory / "kubeconfig"
+    kubeconfig.write_text(json.dumps(_kubeconfig(stage.api_url)))
+    return [PROGRAM, "--kubeconfig", str(kubeconfig), "--redis-url", stage.redis_url, "-n", "konductor-system"]
+
+
 @contextlib.asynccontextmanager
 async def process(stage: Stage, directory: Path, *arguments: str, **options: Any) -> AsyncIterator[Process]:
     """Run a controller on the API and the Redis of a stage."""

@@ -18,9 +18,10 @@ from konductor_core.values.identity import Kind
 from tests.cli.running import Cli
 from tests.controller.emulation import pods
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
+from tests.controller.installation.clusters import refusal
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import secret
+from tests.controller.tenants.test_tenancy import connected, secret
 from tests.docs.blocks import ROOT, blocks
 from tests.releases.conftest import FIRST, SECOND, THIRD
 
@@ -184,3 +185,33 @@ async def test_a_pod_with_the_koncli_of_the_release_works_after_the_upgrade(past
             with koncli(url, past, tmp_path) as old:
                 assert (await asyncio.to_thread(old.start("mutex", "lock", "m", "--holder", "old").end)).code == 0
             await stage.shown("m", Kind.MUTEX, holder="old")
+
+
+async def test_only_the_cluster_of_the_release_claims_its_redis_and_keeps_its_login_through_a_rollback(
+    past, fresh_server, tmp_path, monkeypatch
+):
+    server = fresh_server()
+    async with Stage(server.url) as blue, Stage(server.url) as green:
+        await blue.api.apply(Kind.MUTEX, "m", {})
+        monkeypatch.setenv("PYTHONPATH", past)
+        urls = set()
+        for turn in ("release", "rollback"):
+            async with process(blue, tmp_path) as controller:
+                await eventually(lambda: secret(blue) and not is_marked(server), "the user is the release's", 60)
+                await blue.konductor.once(turn).define()
+                await eventually(lambda turn=turn: blue.api.status(Kind.ONCE, turn), "it works")
+                urls.add(secret(blue)["redis-url"])
+                controller.process.terminate()
+                await controller.ended()
+            async with green.controller() as stranger:
+                await refusal(green, stranger)
+            async with blue.controller() as upgraded:
+                await eventually(lambda: "etl" in upgraded.connection_secrets._logins, "it has written the user")
+                assert is_marked(server)
+                urls.add(await connected(blue))
+        assert len(urls) == 1
+
+
+def is_marked(server):
+    with server.client(decode_responses=True) as admin:
+        return any("konductor-etl " in rule and "made-by" in rule for rule in admin.acl_list())

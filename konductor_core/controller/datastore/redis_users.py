@@ -1,11 +1,16 @@
-"""Redis users of namespaces, on every server of the deployment. Each is confined to the keys of its namespace."""
+"""Redis users of namespaces, on every server of the deployment. Each is confined to the keys of its namespace.
+
+All databases of a server share its users, and administrators have users of their own. So each user that the controller
+makes has a mark with its installation, and only such users are changed or deleted.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import re
 from hashlib import sha256
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
 from redis.exceptions import RedisError, ResponseError
 
@@ -15,38 +20,53 @@ from konductor_core.drivers._async.driver import AsyncDriver
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.errors import KonductorError
 from konductor_core.storage import acl, keys
-from konductor_core.values.guests import USER_PREFIX
+from konductor_core.values.guests import USER_PREFIX, namespace_of_user
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Callable, Collection, Mapping
 
     from konductor_core.settings.config import Settings
 
-__all__ = ["NoRights", "RedisUsers", "namespace_of", "user_of"]
+__all__ = ["NamesTaken", "NoRights", "RedisUsers"]
 
 log = logging.getLogger(__name__)
+
+_MADE_BY: Final = "%R~konductor:made-by:"
+"""The mark is the right to read a key that never exists. It ends with the installation and its database."""
+_MARK: Final = re.compile(rf"{_MADE_BY}([^:\s]+):(\d+)")
 
 
 class NoRights(KonductorError):  # noqa: N818 - reads best
     """Redis does not let the controller create users."""
 
 
-def user_of(namespace: str) -> str:
-    """Return the name of a namespace's Redis user."""
-    return USER_PREFIX + namespace
+class NamesTaken(KonductorError):  # noqa: N818 - as above
+    """Others have made users with both names that the user of a namespace can have."""
 
 
-def namespace_of(user: str) -> str:
-    """Return the namespace of a Redis user, or nothing for one that is of none."""
-    return user.removeprefix(USER_PREFIX) if user.startswith(USER_PREFIX) else ""
+class _User(NamedTuple):
+    """A user as each server has it, the master first. `trusted` leaves out replicas, which may have missed a change."""
+
+    name: str
+    copies: list[dict[str, Any]]
+    trusted: list[dict[str, Any]]
+
+    @property
+    def marks(self) -> set[tuple[str, int]]:
+        """The installations that have made it, each with its database."""
+        return {(maker, int(db)) for copy in self.trusted for maker, db in _MARK.findall(copy["keys"])}
 
 
-def _sends_scripts(found: list[dict[str, Any]]) -> bool:
-    return any("+eval" in user["commands"].split() for user in found)
+def _digest(password: str) -> str:
+    return sha256(password.encode()).hexdigest()  # keeps the password out of command logs
+
+
+def _sends_scripts(copies: list[dict[str, Any]]) -> bool:
+    return any("+eval" in copy["commands"].split() for copy in copies)
 
 
 class RedisUsers:
-    """Creates Redis users on every server, and disables them.
+    """Creates Redis users on every server, and disables them. `installation` returns the ID for their marks.
 
     Servers do not replicate users, and lose them in a restart unless they have an ACL file. Methods raise `NoRights`,
     and `Unavailable` if the master cannot be reached. Failures of replicas are logged, and the caller tries them again.
@@ -54,9 +74,12 @@ class RedisUsers:
     The connections of `fleet` are its own and stay open: it can disable a user that has taken all others.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, installation: Callable[[], str] = lambda: "unknown") -> None:
         self.driver = AsyncDriver(settings)
         self.fleet = Fleet(settings, self.driver)
+        self._installation = installation
+        self._db = settings.redis.db
+        self._own_login = settings.redis.username
         self._is_replicated = settings.redis.topology != "cluster"
         self._writing = asyncio.Lock()  # a user is read, and then written
         self._errors: dict[str, str] = {}
@@ -70,110 +93,175 @@ class RedisUsers:
         await self.fleet.close()
         await self.driver.close()
 
+    # ---------------------------------------------------------------------------------------------- whose it is
+
+    @property
+    def _mark(self) -> str:
+        return f"{_MADE_BY}{self._installation()}:{self._db}"
+
+    async def _read(self, name: str) -> _User:
+        copies = [fields_of(copy) for copy in (await self._run("ACL", "GETUSER", name)).values() if copy]
+        return _User(name, copies, copies[:1] if self._is_replicated else copies)
+
+    async def _candidates(self, namespace: str) -> list[_User]:
+        """Return the users with the names that a namespace's user can have: the usual one, and one for a collision."""
+        names = USER_PREFIX + namespace, f"{USER_PREFIX}{namespace}.db{self._db}"
+        return [await self._read(name) for name in names if name != self._own_login]
+
+    def _own_among(self, users: list[_User]) -> _User | None:
+        return next((user for user in users if self._installation() in dict(user.marks)), None)
+
+    async def _own(self, namespace: str) -> _User | None:
+        """Return the user that this installation has made for a namespace, or None."""
+        return self._own_among(await self._candidates(namespace))
+
+    async def name_of(self, namespace: str) -> str:
+        """Return the name of the user that this installation has made for a namespace, or nothing."""
+        user = await self._own(namespace)
+        return user.name if user else ""
+
+    async def makers(self) -> set[str]:
+        """Return the installations that have made users for this database."""
+        names = {name for found in (await self._run("ACL", "USERS")).values() for name in found}
+        users = [await self._read(name) for name in names if namespace_of_user(name)]
+        return {maker for user in users for maker, db in user.marks if db == self._db}
+
+    async def recognize(self, namespace: str, password: str) -> None:
+        """Mark the user that an earlier release has made. The proof is the password in the namespace's Secret."""
+        async with self._writing:
+            for user in await self._candidates(namespace):
+                if not user.marks and any(_digest(password) in copy["passwords"] for copy in user.trusted):
+                    await self._put_mark(user)
+
+    async def adopt(self, namespaces: Collection[str]) -> None:
+        """Mark the users of these namespaces, which the former controller of this database has recorded as its own."""
+        async with self._writing:
+            for namespace in namespaces:
+                users, (own_keys, _) = await self._candidates(namespace), acl.keys_and_channels(namespace)
+                marked = [user for user in users if any(db == self._db for _, db in user.marks)]
+                earlier = [user for user in users if user.copies and not user.marks]
+                earlier = [user for user in earlier if own_keys in user.copies[0]["keys"].split()]
+                for user in (marked or earlier)[:1]:
+                    await self._put_mark(user)
+        await self._save()
+
+    async def _put_mark(self, user: _User) -> None:
+        """Give a user the mark of this installation in place of any other. Its rights and passwords stay."""
+        patterns = [word for word in user.trusted[0]["keys"].split() if not word.startswith(_MADE_BY)]
+        await self._run("ACL", "SETUSER", user.name, "resetkeys", *patterns, acl.READ_INSTALLATION, self._mark)
+
+    # -------------------------------------------------------------------------------------------------- changes
+
     async def create(
         self,
         namespace: str,
         password: str,
         *,
+        name: str = "",
         keep_former: bool = False,
         scripts: bool = False,
         hosts: Collection[str] = (),
-    ) -> None:
-        """Create a namespace's user, or reset its rights and password.
+    ) -> str:
+        """Create a namespace's user, or reset its rights and password; return its name. Raises `NamesTaken`.
 
-        `keep_former` keeps earlier passwords valid. With `scripts`, the user may still send scripts. `hosts` are the
-        shared namespaces that it has access to. One that is disabled stays so.
+        `name` is the one that its pods know, if any. `keep_former` keeps earlier passwords valid. With `scripts`, the
+        user may still send scripts. `hosts` are the shared namespaces that it has access to. A disabled one stays so.
         """
         async with self._writing:
-            found = await self._found(namespace)
-            digests = {sha256(password.encode()).hexdigest()}  # keeps the password out of command logs
+            candidates = await self._candidates(namespace)
+            free = sorted((user for user in candidates if not user.copies), key=lambda user: user.name != name)
+            user = self._own_among(candidates) or next(iter(free), None)
+            if user is None:
+                names = " and ".join(user.name for user in candidates)
+                raise NamesTaken(f"this installation has not made the Redis users {names}: delete or rename one")
+            digests = {_digest(password)}
             if keep_former:  # also on a server that has lost them
-                digests |= {digest for user in found for digest in user["passwords"]}
-            await self._write(namespace, found, digests, hosts, scripts=scripts)
+                digests |= {digest for copy in user.copies for digest in copy["passwords"]}
+            await self._write(namespace, user, digests, hosts, scripts=scripts)
+        return user.name
 
     async def set_hosts(self, namespace: str, hosts: Collection[str]) -> None:
         """Give a namespace's user, if it has one, access to exactly these shared namespaces."""
         async with self._writing:
-            found = await self._found(namespace)
-            if known := self._trusted(found):
-                digests = {digest for user in known for digest in user["passwords"]}
-                await self._write(namespace, found, digests, hosts, scripts=_sends_scripts(known))
-
-    async def hosts(self) -> set[tuple[str, frozenset[str]]]:
-        """Return each namespace with a user and the others that this has access to, as any server has them."""
-        return {
-            (name, frozenset(keys.namespace_of(word) for word in words if word.startswith("~")) - {name, ""})
-            for _, user, *words in await self._listed()
-            if (name := namespace_of(user))
-        }
+            if user := await self._own(namespace):
+                digests = {digest for copy in user.trusted for digest in copy["passwords"]}
+                await self._write(namespace, user, digests, hosts, scripts=_sends_scripts(user.trusted))
 
     async def _write(
-        self, namespace: str, found: list[dict[str, Any]], digests: set[str], hosts: Collection[str], *, scripts: bool
+        self, namespace: str, user: _User, digests: set[str], hosts: Collection[str], *, scripts: bool
     ) -> None:
         """Replace a user in one command, so that it never lacks a right that it keeps."""
-        state = "off" if any("off" in user["flags"] for user in self._trusted(found)) else "on"
+        state = "off" if any("off" in copy["flags"] for copy in user.trusted) else "on"
         shared = [word for host in sorted(hosts) for word in acl.keys_and_channels(host)]
         words = ("reset", state, *(f"#{digest}" for digest in digests), *acl.tenant(namespace, scripts=scripts))
-        await self._run("ACL", "SETUSER", user_of(namespace), *words, *shared)
+        await self._run("ACL", "SETUSER", user.name, *words, *shared, acl.READ_INSTALLATION, self._mark)
         await self._save()
-
-    def _trusted(self, found: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        """Return a user as the masters have it: a replica may have missed a change."""
-        return found[:1] if self._is_replicated else found
-
-    async def _listed(self) -> list[list[str]]:
-        """Return the words of each user's rule on each server."""
-        return [line.split() for found in (await self._run("ACL", "LIST")).values() for line in found]
-
-    async def sends_scripts(self, namespace: str) -> bool:
-        """Return whether a namespace's user may send scripts on any server."""
-        return _sends_scripts(await self._found(namespace))
-
-    async def _found(self, namespace: str) -> list[dict[str, Any]]:
-        """Return a namespace's user as each server has it."""
-        users = (await self._run("ACL", "GETUSER", user_of(namespace))).values()
-        return [fields_of(user) for user in users if user]
 
     async def delete(self, namespace: str) -> None:
-        """Delete a namespace's user; the servers close its connections."""
+        """Delete a namespace's user, if it has one; the servers close its connections."""
         async with self._writing:
-            await self._run("ACL", "DELUSER", user_of(namespace))
-        await self._save()
+            if user := await self._own(namespace):
+                await self._run("ACL", "DELUSER", user.name)
+                await self._save()
 
     async def disable(self, namespace: str) -> None:
-        """Close all connections of a namespace's user, and let it open none."""
+        """Close all connections of a namespace's user, if it has one, and let it open none."""
         async with self._writing:
-            await self._run("ACL", "SETUSER", user_of(namespace), "off")
-        await self._run("CLIENT", "KILL", "USER", user_of(namespace))
-        await self._save()
+            if user := await self._own(namespace):
+                await self._run("ACL", "SETUSER", user.name, "off", self._mark)
+                await self._run("CLIENT", "KILL", "USER", user.name)
+                await self._save()
 
     async def enable(self, namespace: str) -> None:
         """Let a disabled user log in again."""
         async with self._writing:
-            await self._run("ACL", "SETUSER", user_of(namespace), "on")
-        await self._save()
+            if user := await self._own(namespace):
+                await self._run("ACL", "SETUSER", user.name, "on", self._mark)
+                await self._save()
+
+    # ---------------------------------------------------------------------------------------------------- lists
+
+    async def _listed(self) -> list[tuple[str, list[str]]]:
+        """Return the namespace and the words of the rule of each user of this installation, on each server."""
+        rules = [line.split() for lines in (await self._run("ACL", "LIST")).values() for line in lines]
+        return [(namespace_of_user(name), words) for _, name, *words in rules if self._mark in words]
+
+    async def hosts(self) -> set[tuple[str, frozenset[str]]]:
+        """Return each namespace with a user and the others that this has access to, as any server has them."""
+        return {
+            (namespace, frozenset(keys.namespace_of(word) for word in words if word.startswith("~")) - {namespace, ""})
+            for namespace, words in await self._listed()
+        }
+
+    async def is_guest(self, namespace: str) -> bool:
+        """Return whether a namespace's user has access to a shared namespace."""
+        return any(hosts for guest, hosts in await self.hosts() if guest == namespace)
+
+    async def sends_scripts(self, namespace: str) -> bool:
+        """Return whether a namespace's user may send scripts on any server."""
+        user = await self._own(namespace)
+        return user is not None and _sends_scripts(user.copies)
 
     async def disabled(self) -> set[str]:
         """Return the namespaces whose user is disabled on any server."""
-        lines = await self._listed()
-        return {name for _, user, state, *_ in lines if state == "off" and (name := namespace_of(user))}
+        return {namespace for namespace, (state, *_) in await self._listed() if state == "off"}
 
     async def namespaces(self) -> set[str]:
-        """Return the namespaces that have a user on any server."""
-        users = {user for found in (await self._run("ACL", "USERS")).values() for user in found}
-        return {name for user in users if (name := namespace_of(user))}
+        """Return the namespaces that a user on any server is named after, whoever has made it."""
+        names = {name for found in (await self._run("ACL", "USERS")).values() for name in found}
+        return set(map(namespace_of_user, names)) - {""}
 
-    async def outdated(self, namespaces: set[str]) -> tuple[set[str], set[str]]:
-        """Return those namespaces whose user must be created again, and others that a returning server has users of.
+    async def outdated(self, users: Mapping[str, str]) -> tuple[set[str], set[str]]:
+        """Return those namespaces whose user must be created again, and the `namespaces` of servers that have returned.
 
-        A server that was away may have missed any change.
+        `users` has the name of each namespace's user. A server that was away may have missed any change.
         """
         answers = await self._run("ACL", "USERS")
         returned = answers.keys() - (self._current or set())
         self._current = set(answers)
         if returned:
-            return namespaces, {name for each in returned for user in answers[each] if (name := namespace_of(user))}
-        return {name for users in answers.values() for name in namespaces if user_of(name) not in users}, set()
+            return set(users), {namespace_of_user(name) for server in returned for name in answers[server]} - {""}
+        return {namespace for names in answers.values() for namespace in users if users[namespace] not in names}, set()
 
     async def _run(self, *words: str) -> dict[str, Any]:
         """Run a command on every server and return the replies of those that could be reached."""

@@ -17,6 +17,7 @@ from konductor_core.drivers.failures import is_unsupported
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL
 from konductor_core.errors import InvalidInput, NotFound, Unreadable
 from konductor_core.flows import objects, parked, snapshots, upkeep
+from konductor_core.flows.steps import Command
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE
 from konductor_core.storage import keys as layout
@@ -52,6 +53,8 @@ MOST_OBJECTS: Final = 50_000
 """The limit for objects of a namespace, which are listed at once."""
 MESSAGES_IN_TURN: Final = 50
 """Messages that are read before other tasks run. A namespace may send them without end."""
+SCANNED: Final = 5_000
+"""Keys that one SCAN looks at."""
 POLL_INTERVAL: Final = 30.0
 """Seconds between complete checks where the server does not let the controller subscribe."""
 
@@ -121,6 +124,21 @@ class Store:
             raise Unreadable(f"it lists {count:,} objects in Redis, and {MOST_OBJECTS:,} is the limit")
         found = await self.run(objects.list_objects(namespace, None))
         return [ObjectRef(kind, namespace, name) for kind, name in found if kind in SPECS]
+
+    async def scan(self, pattern: str) -> set[str]:
+        """Return the keys of all masters that match a pattern; none if Redis does not let this user search."""
+        found: set[str] = set()
+        try:
+            for server in await self.driver.servers.masters():
+                cursor = ""
+                while cursor != "0":
+                    step = Command(("SCAN", cursor or "0", "MATCH", pattern, "COUNT", SCANNED))
+                    cursor, names = (await server.perform(step)).reply
+                    found.update(names)
+        except (RedisError, OSError) as error:
+            if not is_unsupported(error):
+                raise self.driver.failure(error) from None
+        return found
 
     async def now_ms(self, namespace: str = "") -> int:
         """Return the time of the server that has this namespace, by default the controller's own."""

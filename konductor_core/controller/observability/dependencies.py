@@ -46,11 +46,20 @@ class RedisCheck:
     `outage` is why it does not answer, and `refusal` why it accepts no writes, as sentences; else they are empty.
     So are `eviction`, if it evicts keys, and `missing`, for the administrative commands that it does not offer.
     `answered` tells whether it has ever answered this replica. `evicts` is awaited when `eviction` has changed.
+    `may_write` tells if Redis belongs to this installation.
     """
 
     def __init__(
-        self, store: Store, usage: Usage, metrics: Metrics, *, has_users: bool, evicts: Callable[[], Awaitable[None]]
+        self,
+        store: Store,
+        usage: Usage,
+        metrics: Metrics,
+        *,
+        has_users: bool,
+        evicts: Callable[[], Awaitable[None]],
+        may_write: Callable[[], bool],
     ) -> None:
+        self._may_write = may_write
         self._has_users = has_users
         self._evicts = evicts
         self._next_trials = 0.0
@@ -73,7 +82,7 @@ class RedisCheck:
                 self._report(is_up=False, refusal="")
             else:
                 self.outage, self.answered = "", True
-                self._report(is_up=True, refusal=await self._refusal())
+                self._report(is_up=True, refusal=await self._refusal() if self._may_write() else "")
                 await self._measure_memory()
                 await self._try_commands()
             await asyncio.sleep(REDIS_INTERVAL)

@@ -123,17 +123,19 @@ class _Writer:
 class Notices(_Writer):
     """Reports to the owner of a pod or Secret, as an Event and in the log."""
 
-    async def tell(self, about: ObjectRef, uid: str, reason: str, message: str, *, identity: str = "") -> None:
+    async def tell(
+        self, about: ObjectRef, uid: str, reason: str, message: str, *, identity: str = "", now_ms: int = 0
+    ) -> None:
         """Report a problem once. If the Event cannot be written, only the log has it.
 
         Reports with the same `identity` are one, by default those with the same message. If a namespace has too many,
-        the log has them at the level `debug` only.
+        the log has them at the level `debug` only. The time is that of Redis, unless `now_ms` is given.
         """
         if self._allowances[about.namespace].left < 1:
             log.debug("%s: %s", about, message)
             return
         log.warning("%s: %s", about, message)
-        now_ms = await self._store.now_ms()
+        now_ms = now_ms or await self._store.now_ms()
         identity = f"{about.kind} {uid} {reason} {identity or message}"
         try:
             await self._create(about, uid, (reason, WARNING), message, (now_ms, now_ms), identity=identity)

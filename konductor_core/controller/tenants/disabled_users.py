@@ -76,9 +76,15 @@ class DisabledUsers:
             if self.is_exempt(namespace) or self._view.is_ending(namespace) or now >= self._breaks[namespace].until:
                 yield namespace
 
-    async def disable(self, namespace: str, excess: str, remedy: str) -> None:
-        """Disable a namespace's user, close its connections, and tell why and what to do."""
+    async def disable(self, namespace: str, excess: str, remedy: str, *, user: str = "") -> None:
+        """Disable a namespace's user, close its connections, and tell why and what to do.
+
+        `user` is the one that has caused the excess, if known. It may be an administrator's with a similar name.
+        """
         if namespace in self._disabled or self.is_exempt(namespace):
+            return
+        own = await self._users.name_of(namespace)
+        if not own or user not in {"", own}:
             return
         await self._users.disable(namespace)
         seconds = self._note(namespace)

@@ -6,6 +6,7 @@ still invited, and grant nothing new to the others. They are told first: a chang
 Redis has it. So a guest with new access is never refused, and none acquires after the search for its last lease.
 
 Guests of a deleted host keep their access for as long as its leases wait for a successor, so that they can renew.
+After a takeover, the guests of the former cluster count as invited until the host's new Secret lists them.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from konductor_core.values.guests import SHARED_WITH, unlisted
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
+    from collections.abc import AsyncIterator, Collection
 
     from konductor_core.controller.datastore.redis_users import RedisUsers
     from konductor_core.controller.datastore.store import Store
@@ -89,6 +90,8 @@ class Guests:
         """The guests of each host as the controller has last listed them."""
         self._deleted: dict[str, tuple[frozenset[str], float]] = {}
         """The guests of each host that was just deleted, and until when they have access."""
+        self._inherited: dict[str, frozenset[str]] = {}
+        """The guests that each inherited host had in the former cluster."""
         self._noted: set[str] = set()
         """The guests whose hosts are noted in Redis."""
         self._reported: dict[str, list[str]] = {}
@@ -128,6 +131,16 @@ class Guests:
         self._announced.clear()
         self._granted = {host: each.guests for host, each in self._secrets.items() if each.guests}
 
+    async def inherit(self, hosts: Collection[str]) -> None:
+        """Keep the access that users have to these namespaces of a former cluster. Raises `Unavailable`."""
+        self._inherited.clear()
+        if hosts and self._users is not None:
+            with suppress(NoRights):
+                for guest, accessible in await self._users.hosts():
+                    for host in accessible.intersection(hosts):
+                        self._inherited[host] = self._inherited.get(host, frozenset()) | {guest}
+        self._hosts.update(self._inherited)
+
     async def run(self) -> None:
         """Check all shared namespaces until cancelled. Without any, nothing is done after the first check."""
         while True:
@@ -153,7 +166,7 @@ class Guests:
 
     def _invited(self, host: str) -> frozenset[str]:
         found = self._view.namespaces.items.get(host)
-        return found.guests if found else frozenset()
+        return (found.guests if found else frozenset()) | self._inherited.get(host, frozenset())
 
     def _guests_of(self, host: str) -> frozenset[str]:
         """Return who is invited, and who is not any more but may still hold something."""
@@ -170,7 +183,7 @@ class Guests:
     async def _check(self) -> bool:
         """Bring Redis and the Secrets in line with the invitations. Return False while former guests have access."""
         self._deleted = {host: entry for host, entry in self._deleted.items() if time.monotonic() < entry[1]}
-        self._hosts &= self._view.namespaces.items.keys() | self._deleted.keys()
+        self._hosts &= self._view.namespaces.items.keys() | self._deleted.keys() | self._inherited.keys()
         hosts = sorted(self._hosts)
         async with self._changing_access:
             for host in self._announced.keys() - self._hosts:
@@ -211,6 +224,9 @@ class Guests:
             wanted |= await self._holding(host, leaving)
         if self._granted.get(host, frozenset()) != wanted:
             self._granted[host] = wanted
+            self._wanted.set()
+        if host in self._inherited and secret.guests == wanted:
+            del self._inherited[host]
             self._wanted.set()
         if secret.guests != wanted:
             patch = {"metadata": {"annotations": {GUESTS: ",".join(sorted(wanted)) or None}}}

@@ -15,11 +15,12 @@ import logging
 from collections import Counter
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.controller.datastore.redis_users import NoRights, namespace_of
+from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.datastore.usage import ALL_SAMPLES, SAMPLES, Usage
 from konductor_core.errors import Unavailable
 from konductor_core.kube_client import ApiError, Scope
 from konductor_core.pods.annotations import CLEAR, CONNECTION_SECRET
+from konductor_core.values.guests import namespace_of_user
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
@@ -84,8 +85,9 @@ class Quotas:
         remedy = "Let them open fewer."
         clients = await self._usage.clients(server)
         for user, count in Counter(each.user for each in clients).items():
-            if count > quota and (namespace := namespace_of(user)):
-                await self._disabled.disable(namespace, f"{count:,} connections; its quota is {quota:,.0f}", remedy)
+            if count > quota and (namespace := namespace_of_user(user)):
+                excess = f"{count:,} connections; its quota is {quota:,.0f}"
+                await self._disabled.disable(namespace, excess, remedy, user=user)
         strangers = [each for each in clients if _is_stranger(each)]
         if not self._settings.redis_maxmemory or not strangers:
             return

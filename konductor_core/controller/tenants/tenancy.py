@@ -7,6 +7,8 @@ touched.
 The annotation `konductor.io/rotate-password` of a Secret asks for a new password. Passwords are never taken from pods
 that run: the former one stays valid for a while, also where a Secret was lost. A namespace that was deleted leaves
 neither user nor objects to a later one of its name, only the leases of its guests.
+
+After a takeover, a namespace of the former cluster is inherited until one of its name uses Konductor in this cluster.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from base64 import b64decode, b64encode
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
-from konductor_core.controller.datastore.redis_users import NoRights, user_of
+from konductor_core.controller.datastore.redis_users import NamesTaken, NoRights
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.tenants.guests import Access, Guests
 from konductor_core.controller.watches.reflector import Reflector
@@ -44,8 +46,9 @@ from konductor_core.pods.annotations import (
 )
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.durations import HOUR, SECOND, rfc3339, to_ms
-from konductor_core.values.guests import listed
+from konductor_core.values.guests import listed, namespace_of_user
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.installation import INHERITED
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Mapping
@@ -86,12 +89,13 @@ def new_password() -> str:
 class _Login(NamedTuple):
     """The password of a namespace's user. Those before it are valid until `former_until_ms`, 0 if there are none.
 
-    With `scripts`, the user may send scripts, as clients of the first release do.
+    With `scripts`, the user may send scripts, as clients of the first release do. `user` is its name, once it has one.
     """
 
     password: str
     former_until_ms: int = 0
     scripts: bool = False
+    user: str = ""
 
 
 class _Seen(NamedTuple):
@@ -112,7 +116,7 @@ class _Seen(NamedTuple):
 
 
 class ConnectionSecrets:
-    """Creates and repairs the Secrets and their Redis users."""
+    """Creates and repairs the Secrets and their Redis users. `adopted` is called for each inherited namespace."""
 
     def __init__(
         self,
@@ -126,6 +130,7 @@ class ConnectionSecrets:
         guests: Guests,
         clear: Callable[..., Awaitable[None]],
         await_move: Callable[[str], Awaitable[None]],
+        adopted: Callable[[], None],
         notices: Notices,
         settings: Settings,
         tenancy: Literal["isolated", "shared"],
@@ -140,6 +145,7 @@ class ConnectionSecrets:
         self._guests = guests
         self._clear = clear
         self._await_move = await_move
+        self._adopted = adopted
         self._notices = notices
         self._settings = settings
         self._isolated = tenancy == "isolated"
@@ -165,6 +171,8 @@ class ConnectionSecrets:
                 tasks.create_task(watch.run())
                 await watch.synced.wait()  # the Secrets list the guests whose users must keep their access
                 self._guests.adopt()
+                self._uids = await self._store.run(upkeep.users(self._store.system))
+                await self._guests.inherit({namespace for namespace, uid in self._uids.items() if uid == INHERITED})
                 tasks.create_task(self._guests.run())
                 await self._keep_up()
         finally:
@@ -173,9 +181,8 @@ class ConnectionSecrets:
     async def _keep_up(self) -> None:
         self._reported.clear()
         self._logins.clear()  # another replica may have created others meanwhile
-        self._uids = await self._store.run(upkeep.users(self._store.system))
         with suppress(NoRights):  # `_repair` reports that
-            self._note_deleted(await self._users.namespaces())
+            await self._note_deleted(await self._users.namespaces())
         for namespace in {*self._uids, *self._view.namespaces_in_use(ENABLED_LABEL)}:
             self._queue.add(namespace)
         async with asyncio.TaskGroup() as tasks:
@@ -193,11 +200,12 @@ class ConnectionSecrets:
                     with suppress(ApiError):
                         await self._policy.admit(self._uids)
 
-    def _note_deleted(self, namespaces: set[str]) -> None:
-        """Have the users removed of those of these namespaces that do not exist."""
+    async def _note_deleted(self, namespaces: set[str]) -> None:
+        """Have this installation's users removed of those of these namespaces that do not exist."""
         for namespace in namespaces - self._view.namespaces.items.keys():
-            self._uids.setdefault(namespace, "deleted")
-            self._queue.add(namespace)
+            if await self._users.name_of(namespace) and namespace not in self._view.namespaces.items:
+                self._uids.setdefault(namespace, "deleted")
+                self._queue.add(namespace)
 
     def _resource_changed(self, key: ObjectRef, _before: Resource | None, _after: Resource | None) -> None:
         if key.namespace not in self._logins:
@@ -223,7 +231,7 @@ class ConnectionSecrets:
         """Create or repair one namespace's user and Secret; return the seconds until the next check, or None."""
         found = self._view.namespaces.items.get(namespace)
         uid = "" if found is None else found.uid
-        if self._uids.get(namespace, uid) != uid:
+        if self._uids.get(namespace, uid) not in {uid, INHERITED}:
             await self._forget(namespace)
         if found is None:
             self._queue.forget(namespace)
@@ -237,7 +245,7 @@ class ConnectionSecrets:
             self.problem = f"{error}; grant it, or set the tenancy to shared"
             await self._report(namespace, "NoConnection", self.problem)
             raise
-        except (Missing, Forbidden) as error:
+        except (Missing, Forbidden, NamesTaken) as error:
             if not self._view.is_ending(namespace):
                 await self._report(namespace, "NoConnection", str(error))  # a quota, or admission
                 raise
@@ -277,15 +285,17 @@ class ConnectionSecrets:
         if secret is not None and not _is_ours(secret):
             text = f"{CONNECTION_SECRET} was not created by Konductor and is not touched: delete it to get a new one"
             await self._report(namespace, "SecretNotOurs", text, secret["metadata"]["uid"])
+            if self._uids.get(namespace) == INHERITED:
+                await self._record(namespace, uid)
             return
         login = (await self._login(namespace, secret))._replace(scripts=await self._sends_scripts(namespace))
         if login != self._logins.get(namespace):
             if self._isolated:
-                await self._create_user(namespace, login)
-            await self._store.run(upkeep.note_user(self._store.system, namespace, uid))
-            self._uids[namespace], self._logins[namespace] = uid, login
+                login = await self._create_user(namespace, login)
+            await self._record(namespace, uid)
+            self._logins[namespace] = login
         await self._policy.admit(self._uids)
-        wanted = self._content(namespace, login.password)
+        wanted = self._content(login)
         until = rfc3339(login.former_until_ms) if login.former_until_ms else None
         if secret is None:
             await self._create(key, wanted, until)
@@ -304,20 +314,31 @@ class ConnectionSecrets:
             await self._api.patch(key, {"metadata": {"annotations": notes}, "data": data})
             log.info("%s: repaired", key)
 
+    async def _record(self, namespace: str, uid: str) -> None:
+        """Record the uid of a namespace, whose later absence proves that this cluster has deleted it."""
+        await self._store.run(upkeep.note_user(self._store.system, namespace, uid))
+        if self._uids.get(namespace) == INHERITED:
+            self._adopted()
+        self._uids[namespace] = uid
+
     async def _login(self, namespace: str, secret: Mapping[str, Any] | None) -> _Login:
         """Return the login that a namespace should have now: the known one, or a new one."""
         if not self._isolated:
             return _Login("")
-        known = self._logins.get(namespace) or _login_in(secret, namespace)
+        known = self._logins.get(namespace)
+        if known is None and (known := _login_in(secret, namespace)):
+            await self._users.recognize(namespace, known.password)
         now_ms = await self._store.now_ms()
         if known is None:  # pods may run with a password that only the server knows
             return _Login(new_password(), now_ms + FORMER_TTL if namespace in self._uids else 0)
+        if self._uids.get(namespace) == INHERITED:  # so may the clients of the former cluster
+            return known._replace(former_until_ms=now_ms + FORMER_TTL)
         if secret is not None and (kept := _annotations(secret).get(ROTATE)) is not None:
             try:
-                return _Login(new_password(), now_ms + to_ms(kept, what=ROTATE))
+                return _Login(new_password(), now_ms + to_ms(kept, what=ROTATE), user=known.user)
             except InvalidInput as error:
                 await self._report(namespace, "NotRotated", str(error), secret["metadata"]["uid"])
-        return known if known.former_until_ms > now_ms else _Login(known.password)
+        return known if known.former_until_ms > now_ms else known._replace(former_until_ms=0)
 
     async def _sends_scripts(self, namespace: str) -> bool:
         """Tell if a namespace's user may send scripts. Nothing that its owner can write has a say in that."""
@@ -336,11 +357,11 @@ class ConnectionSecrets:
             raise
         log.info("%s: created", key)
 
-    def _content(self, namespace: str, password: str) -> dict[str, str]:
+    def _content(self, login: _Login) -> dict[str, str]:
         """Return the intended content of a Secret."""
         url = self._settings.redis
         if self._isolated:
-            text = with_user(self._settings.redis_url, user_of(namespace), password)
+            text = with_user(self._settings.redis_url, login.user, login.password)
         elif url.password is not None:
             text = with_user(self._settings.redis_url, url.username or "", url.password)
         else:
@@ -351,30 +372,45 @@ class ConnectionSecrets:
         if self._settings.min_replicas:
             content[MIN_REPLICAS_KEY] = str(self._settings.min_replicas)
         if url.topology == "sentinel":
-            login = (self._settings.sentinel_username, self._settings.sentinel_password)
-            content |= {name: text for name, text in zip(SENTINEL_KEYS, login, strict=True) if text}
+            sentinel = (self._settings.sentinel_username, self._settings.sentinel_password)
+            content |= {name: text for name, text in zip(SENTINEL_KEYS, sentinel, strict=True) if text}
         return content
 
     async def _repair_users(self) -> None:
         """Create the users again that a server has lost, or whose changes it may have missed."""
         try:
-            outdated, found = await self._users.outdated(set(self._logins))
+            outdated, found = await self._users.outdated({name: login.user for name, login in self._logins.items()})
             self._outdated |= outdated
-            self._note_deleted(found)
+            await self._note_deleted(found)
             if self._outdated:
                 log.info("a server of Redis lacks users, or was away: creating %d users again", len(self._outdated))
             for namespace in tuple(self._outdated):
                 if login := self._logins.get(namespace):
-                    await self._create_user(namespace, login)
+                    await self._create_user_again(namespace, login)
                 self._outdated.discard(namespace)
         except (Unavailable, NoRights) as error:
             log.debug("cannot check the Redis users: %s", error)
 
-    async def _create_user(self, namespace: str, login: _Login) -> None:
+    async def _create_user_again(self, namespace: str, login: _Login) -> None:
+        """If another has taken the user's name meanwhile, the Secret must change, or the namespace be told."""
+        with suppress(NamesTaken):
+            if await self._create_user(namespace, login) == login:
+                return
+        self._logins.pop(namespace, None)
+        self._queue.add(namespace)
+
+    async def _create_user(self, namespace: str, login: _Login) -> _Login:
+        """Return the login with the name that its user has got."""
         async with self._guests.access_of(namespace) as hosts:
-            await self._users.create(
-                namespace, login.password, keep_former=login.former_until_ms > 0, scripts=login.scripts, hosts=hosts
+            user = await self._users.create(
+                namespace,
+                login.password,
+                name=login.user,
+                keep_former=login.former_until_ms > 0,
+                scripts=login.scripts,
+                hosts=hosts,
             )
+        return login._replace(user=user)
 
     async def _report(self, namespace: str, reason: str, message: str, uid: str = "") -> None:
         if self._reported.get(namespace) != message:
@@ -425,9 +461,9 @@ def _login_in(secret: Mapping[str, Any] | None, namespace: str) -> _Login | None
         url = parse_redis_url(_decoded(secret).get(URL_KEY, ""))
     except InvalidInput:
         return None
-    if url.username != user_of(namespace) or len(url.password or "") < SHORTEST_PASSWORD:
+    if namespace_of_user(url.username or "") != namespace or len(url.password or "") < SHORTEST_PASSWORD:
         return None
     until = 0
     with suppress(ValueError):  # users may edit it
         until = moment_ms(_annotations(secret).get(FORMER_UNTIL, ""))
-    return _Login(url.password or "", until)
+    return _Login(url.password or "", until, user=url.username or "")

@@ -89,8 +89,9 @@ async def test_a_replica_that_was_away_gets_the_changes_of_users(fresh_server):
         with master.client(decode_responses=True) as one, replica.client(decode_responses=True) as two:
             await eventually(lambda: two.acl_getuser("konductor-etl"), "the replica has the user")
             two.replicaof("NO", "ONE")
+            mark = f"%R~konductor:made-by:{stage.installation}:0"
             two.execute_command("ACL", "SETUSER", "konductor-etl", "off", "resetpass", ">former")
-            two.execute_command("ACL", "SETUSER", "konductor-deleted", "on", ">former")
+            two.execute_command("ACL", "SETUSER", "konductor-deleted", "on", ">former", mark)
             await eventually(lambda: not one.role()[2], "the master has lost its replica")
             before = checks(one)  # one that has begun still knows the replica
             await eventually(lambda: checks(one) > before + 1, "it was missed")

@@ -1,0 +1,1 @@
+"""The installation that Redis belongs to: its claim by the controller, and its takeover by another cluster."""

@@ -1,0 +1,54 @@
+"""What controllers have recorded in Redis, whatever their release and their own namespace."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.controller.datastore.store import keys_of
+from konductor_core.flows import upkeep
+from konductor_core.pods.annotations import SYSTEM_NAMESPACE
+from konductor_core.storage import keys as layout
+
+if TYPE_CHECKING:
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.watches.view import View
+
+__all__ = ["Records"]
+
+
+class Records(NamedTuple):
+    """`systems` are the controllers' own namespaces, and `namespaces` those that they have managed.
+
+    `users` has the uid of each namespace that got a Redis user. The first release has not recorded that.
+    """
+
+    systems: set[str]
+    namespaces: set[str]
+    users: dict[str, str]
+
+    @classmethod
+    async def read(cls, store: Store) -> Records:
+        """Read the records. Without the right to SCAN, only the controller's namespace and the default are searched."""
+        found = map(layout.namespace_of, await store.scan(layout.namespaces("*")))
+        records = cls(set(), set(), {})
+        for system in {store.system, SYSTEM_NAMESPACE, *found}:
+            marked, users = await store.run(upkeep.marked(system)), await store.run(upkeep.users(system))
+            if marked or users:
+                records.systems.add(system)
+                records.namespaces.update(marked, users)
+                records.users.update(users)
+        return records
+
+    async def are_of(self, view: View, store: Store) -> bool:
+        """Tell if Redis has the uid of a namespace or a resource of this cluster. No other cluster has these uids."""
+        if any(self.users.get(name) == namespace.uid for name, namespace in view.namespaces.items.items()):
+            return True
+        for key, resource in tuple(view.resources.items.items()):
+            if resource.is_mirror:
+                is_recorded = await store.run(upkeep.mirror_of(keys_of(key))) == resource.uid
+            else:
+                epoch = await store.run(upkeep.epoch_of(keys_of(key)))
+                is_recorded = epoch is not None and epoch.owner == resource.owner
+            if is_recorded:
+                return True
+        return False

@@ -1,0 +1,78 @@
+"""What a takeover has brought, and nothing in this cluster has adopted. Only a user's request deletes it."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.controller.datastore.redis_users import NoRights
+from konductor_core.errors import Owned
+from konductor_core.flows import upkeep
+from konductor_core.models import PermitStatus
+from konductor_core.values.installation import INHERITED, INHERITED_OWNER
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from konductor_core.controller.datastore.redis_users import RedisUsers
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.models.objects import Status
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["Leftover", "delete_unused", "find_unadopted"]
+
+
+class Leftover(NamedTuple):
+    """An object of this owner, or without a `key` the Redis user of the namespace."""
+
+    namespace: str
+    key: ObjectRef | None
+    is_in_use: bool
+    owner: str = ""
+
+    @property
+    def name(self) -> str:
+        """The name for people."""
+        return self.key.id if self.key else "user"
+
+
+async def find_unadopted(store: Store, existing: Collection[str]) -> list[Leftover]:
+    """Return the inherited objects and users, and all objects of namespaces that are not among the `existing` ones."""
+    users = await store.run(upkeep.users(store.system))
+    leftovers = []
+    for namespace in sorted({*users, *await store.run(upkeep.marked(store.system))}):
+        objects = []
+        for key in await store.objects(namespace):
+            status = await store.glance(key)
+            if status is not None and (status.owner == INHERITED_OWNER or namespace not in existing):
+                objects.append(Leftover(namespace, key, await _is_in_use(status, store), status.owner))
+        leftovers += objects
+        if users.get(namespace) == INHERITED:
+            leftovers.append(Leftover(namespace, None, any(leftover.is_in_use for leftover in objects)))
+    return leftovers
+
+
+async def _is_in_use(status: Status, store: Store) -> bool:
+    """Tell if an object or one of its keys is held or waited for."""
+    if status.spec.keyed:
+        return bool((await store.keys(status.ref)).busy)
+    is_held = isinstance(status, PermitStatus) and status.holders_total > 0
+    return is_held or bool(status.to_dict().get("waiting"))
+
+
+async def delete_unused(leftover: Leftover, store: Store, users: RedisUsers) -> bool:
+    """Delete a leftover; return False if it is in use, or was adopted since it was listed."""
+    if leftover.is_in_use:
+        return False
+    if leftover.key is not None:
+        with suppress(Owned):
+            return await store.delete(leftover.key, leftover.owner)
+        return False
+    if (await store.run(upkeep.users(store.system))).get(leftover.namespace) != INHERITED:
+        return False
+    with suppress(NoRights):  # then no user was made
+        if await users.is_guest(leftover.namespace):  # it may hold permits in a shared namespace
+            return False
+        await users.delete(leftover.namespace)
+    await store.run(upkeep.note_user(store.system, leftover.namespace, ""))
+    return True

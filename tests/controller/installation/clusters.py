@@ -1,0 +1,29 @@
+"""Two clusters with one Redis."""
+
+from konductor_core.controller.datastore.redis_users import RedisUsers
+from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.installation.takeover import take_over
+from tests.controller.stage import eventually
+
+
+async def refusal(stage, controller):
+    """Wait until a controller is unready because Redis is not its own, and return the reason."""
+    await eventually(lambda: controller.claim.refusal, "it refuses Redis")
+    status, text = await stage.get(controller, "/readyz")
+    assert status == 503
+    assert controller.claim.refusal in text
+    await eventually(lambda: not controller.leader.leads, "it does not lead")
+    return text
+
+
+async def taken_over(stage, **settings):
+    settings = stage.settings(**settings)
+    async with Store(settings.redis) as store, RedisUsers(settings.redis, lambda: stage.installation) as users:
+        return await take_over(stage.installation, store, users, settings)
+
+
+def contents(server):
+    """Return all keys with their values, all users, and the names of the functions."""
+    with server.client() as admin:
+        data = {key: admin.dump(key) for key in admin.scan_iter()}
+        return data, sorted(admin.acl_list()), str(admin.function_list())
