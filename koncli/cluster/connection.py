@@ -10,7 +10,7 @@ import json
 import socket
 from base64 import b64decode
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from koncli.cluster.kubectl import Forward, KubectlError, output_of
 from koncli.output.formats import message
@@ -26,6 +26,7 @@ from konductor_core.pods.annotations import (
     URL_KEY,
 )
 from konductor_core.settings.redis_url import parse_redis_url
+from konductor_core.values.installation import FOREIGN_REDIS, ID_NAMESPACE
 from konductor_core.values.kubeconfig import find_context
 from konductor_core.values.names import check_count
 
@@ -152,6 +153,24 @@ class Cluster:
             for body in bodies
             if (meta := body["metadata"])
         ]
+
+    def installation(self) -> str:
+        """Return the ID of this cluster, or nothing if the user may not read it."""
+        try:
+            return str(self._read(f"/api/v1/namespaces/{ID_NAMESPACE}")["metadata"]["uid"])
+        except (KubectlError, ValueError, KeyError):
+            return ""
+
+    def refusal(self) -> str:
+        """Return the latest report of a controller that may not use its Redis; nothing if the user sees none."""
+        try:
+            events = self._read(f"/api/v1/events?fieldSelector=reason%3D{FOREIGN_REDIS}")["items"]
+        except (KubectlError, ValueError, KeyError):
+            return ""
+        return max(((event.get("lastTimestamp") or "", event["message"]) for event in events), default=("", ""))[1]
+
+    def _read(self, path: str) -> Any:  # noqa: ANN401 - JSON
+        return json.loads(output_of((*self._kubectl, "get", "--raw", path), self._env))
 
     def _namespace_of(self, host: str, port: int) -> str:
         """Start the forward to a host in the cluster and return its namespace, or nothing for another host.

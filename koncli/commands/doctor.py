@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import click
@@ -59,11 +60,14 @@ def doctor(app: App) -> None:
     Exit codes: 0 no check fails, 5 Redis cannot be reached or refuses this user, 6 a check fails.
     """
     found, reached = _examine(app)
-    if not reached and app.cluster and app.cluster.lacks_secret and (deployments := app.cluster.deployments()):
-        from koncli.doctor.installation import installation, namespace
+    if not reached and app.cluster and app.cluster.lacks_secret:
+        from koncli.doctor.installation import installation, namespace, refused
 
-        found, reached = _examine(app, deployments[0].namespace)
-        found = {"install": installation(deployments), "namespace": namespace(app.settings.namespace), **found}
+        if deployments := app.cluster.deployments():
+            found, reached = _examine(app, deployments[0].namespace)
+            found = {"install": installation(deployments), "namespace": namespace(app.settings.namespace), **found}
+        if not reached and (report := app.cluster.refusal()):  # such a controller makes no Secret
+            found["owner"] = refused(report)
     verdict = worst(found.values())
     checks = found | {"scripts": found["functions"]}  # its former name, for programs that look for it
     app.out.show(
@@ -77,6 +81,7 @@ def doctor(app: App) -> None:
 
 def _examine(app: App, namespace: str | None = None) -> tuple[dict[str, Finding], bool]:
     """Run all checks; return their findings, and whether the server answered until the end."""
+    from koncli.doctor.installation import owner
     from koncli.doctor.probe import Probe, RefusedError
 
     found: dict[str, Finding] = {}
@@ -94,6 +99,9 @@ def _examine(app: App, namespace: str | None = None) -> tuple[dict[str, Finding]
             reached = False
         except RefusedError as error:
             found[name] = bad(error.failure.message, error.failure.hint or "see the server's log")
+    with suppress(KonductorError):  # the checks above report a connection that fails
+        if reached and probe and (finding := owner(probe, app.cluster)):
+            found["owner"] = finding
     return found, reached
 
 

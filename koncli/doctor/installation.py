@@ -1,18 +1,48 @@
-"""Checks for a namespace that has no connection yet: Konductor's Deployments, and what the namespace lacks."""
+"""Checks of the installation: its claim of Redis, its Deployments, and what a namespace without a Secret lacks."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from koncli.doctor.findings import Finding, bad, doubtful, good
+from koncli.doctor.probe import RefusedError
 from konductor_core.pods.annotations import CONNECTION_SECRET, ENABLED_LABEL
+from konductor_core.storage import keys
+from konductor_core.values.installation import ID_NAMESPACE, TAKEOVER_GUIDE, Mark
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from koncli.cluster.connection import Deployment
+    from koncli.cluster.connection import Cluster, Deployment
+    from koncli.doctor.probe import Probe
 
-__all__ = ["installation", "namespace"]
+__all__ = ["installation", "namespace", "owner", "refused"]
+
+
+def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
+    """Check that Redis belongs to the cluster in which it was found. Without a cluster, name its installation.
+
+    Return None if no controller has claimed Redis, or this user may not see that.
+    """
+    try:
+        text = probe.ask_owner("GET", keys.INSTALLATION)
+    except RefusedError:
+        return None
+    if not text:
+        return None
+    mark = Mark.parse(text)
+    own = cluster.installation() if cluster and cluster.has_redis else ""
+    if refusal := mark.refusal(own or mark.installation):
+        return bad(refusal, TAKEOVER_GUIDE)
+    if own:
+        return good(f"this Redis belongs to this cluster, installation {own}")
+    whose = f"the cluster whose namespace {ID_NAMESPACE} has this uid"
+    return good(f"this Redis belongs to installation {mark.installation}, {whose}; another's controller stays unready")
+
+
+def refused(report: str) -> Finding:
+    """Repeat the Event of a controller that may not use its Redis."""
+    return bad(f"the controller does not start: {report.removesuffix(f': {TAKEOVER_GUIDE}')}", TAKEOVER_GUIDE)
 
 
 def installation(deployments: Sequence[Deployment]) -> Finding:

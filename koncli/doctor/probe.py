@@ -52,10 +52,10 @@ class Probe:
         """A channel of an object that cannot exist, so that only the check subscribes to it."""
         return keys.index(self.namespace).removesuffix("index") + "barrier:_doctor:state"
 
-    def server(self) -> Server:
-        """Return the server that has the namespace."""
+    def server(self, key: str = "") -> Server:
+        """Return the server that has a key, by default the namespace."""
         try:
-            return self._driver.servers.owner(self.key)
+            return self._driver.servers.owner(key or self.key)
         except (RedisError, OSError) as error:
             raise self.failure(error) from None
 
@@ -63,9 +63,13 @@ class Probe:
         """Send a command and return its reply."""
         return self.perform(Command(words))
 
-    def perform(self, step: Call | Command) -> Any:  # noqa: ANN401 - as above
+    def ask_owner(self, command: str, key: str) -> Any:  # noqa: ANN401 - as above
+        """Send a command to the server that has a key outside the namespace."""
+        return self.perform(Command((command, key)), key)
+
+    def perform(self, step: Call | Command, key: str = "") -> Any:  # noqa: ANN401 - as above
         """Send a command, or run a script as the drivers do, and return the reply."""
-        server = self.server()
+        server = self.server(key)
         try:
             return server.perform(step).reply
         except ResponseError as error:

@@ -5,6 +5,7 @@
 CONTEXT/NAMESPACE     the content of the Secret in a namespace, as JSON
 addresses             JSON: `pod/x:port` or `service/x:port` → port of this machine; an IP address → `pod/x`
 deployments           JSON: a name → Konductor's Deployment
+documents             JSON: a path of the API → its answer
 refusal               JSON: a word of the arguments → the error of such a call
 login                 text of a login program, which waits until this file is removed
 hangs                 while this exists, new connections are accepted, and nothing is forwarded
@@ -112,7 +113,9 @@ def _answer(folder: Path, context: str, arguments: tuple[str, ...]) -> None:
     for word, text in _read(folder, "refusal").items():
         if word in arguments:
             _fail(text)
-    if arguments[:2] == ("get", "--raw"):
+    if arguments[:2] == ("get", "--raw") and (document := _read(folder, "documents").get(arguments[2])):
+        print(json.dumps(document))  # noqa: T201
+    elif arguments[:2] == ("get", "--raw"):
         _get_secret(folder / context.partition("=")[2], arguments[2].split("/"))
     elif arguments[:2] == ("get", "pods"):
         address = arguments[4].rpartition("=")[2]

@@ -388,3 +388,21 @@ def test_doctor_checks_the_installation_and_says_what_a_new_namespace_lacks(cli,
     checks = {check["name"]: check for check in result.json["checks"]}
     assert (result.code, checks["install"]["verdict"], checks["connection"]["verdict"]) == (code, verdict, "ok")
     assert "kubectl label namespace fresh konductor.io/enabled=true" in checks["namespace"]["remedy"]
+
+
+@pytest.mark.parametrize("mark, own", [("green", "blue"), ("blue", "blue"), ("blue", ""), ("blue taking-over", "")])
+@pytest.mark.extended(after=1)
+def test_doctor_compares_the_installation_of_redis_with_the_cluster(cli, kubectl, redis, mark, own):
+    verdict = "ok" if mark == "blue" else "fail"
+    with redis.client() as admin:
+        admin.set("konductor:installation", mark)
+    kubectl.write("documents", {"/api/v1/namespaces/kube-system": own and {"metadata": {"uid": own}}})
+    (check,) = (check for check in cli("doctor", "-o", "json").json["checks"] if check["name"] == "owner")
+    assert (check["verdict"], f"installation {mark.split()[0]}" in check["message"]) == (verdict, True)
+
+
+def test_doctor_repeats_why_the_controller_does_not_start(cli, kubectl):
+    events = [{"lastTimestamp": f"2026-01-0{day}T00:00:00Z", "message": f"reason {day}"} for day in (1, 3, 2)]
+    kubectl.write("documents", {"/api/v1/events?fieldSelector=reason%3DForeignRedis": {"items": events}})
+    result = cli("doctor", "--context=dev", "-n", "fresh")
+    assert (result.code, "the controller does not start: reason 3" in result.out) == (5, True)
