@@ -69,6 +69,7 @@ nav:
       - docs/operations.md
       - docs/incidents.md
       - docs/high-availability.md
+      - docs/clusters.md
       - docs/security.md
       - docs/upgrades.md
       - docs/deployments.md
