@@ -167,11 +167,12 @@ class Reclaim:
             for pod in await self._api.list("Pod", Pod.of):
                 if pod.uid in unknown:
                     self._known.add(pod.uid, pod.key)
+        gone = unknown - places.keys()
         for holding in holdings:
             async with self._faults.contained(holding.key.namespace, f"cannot check a lease of {holding.key.id}"):
-                if holding.uid not in places and await self._known.is_noted(holding.key.namespace, holding.uid):
+                if holding.uid in gone and await self._known.is_noted(holding.key.namespace, holding.uid):
                     self._known.add(holding.uid, holding.pod)
-        self._strangers |= unknown - places.keys()
+        self._strangers |= gone - places.keys()
         for key in {holding.key for holding in filter(self._is_unplaced, holdings)}:
             await self._read_again(key)  # which lists the holding under the name of its pod
 
