@@ -20,14 +20,15 @@ from konductor_core.drivers._async.driver import AsyncDriver
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.errors import KonductorError
 from konductor_core.storage import acl, keys
-from konductor_core.values.guests import USER_PREFIX, namespace_of_user
+from konductor_core.values.guests import USER_PREFIX
+from konductor_core.values.guests import namespace_of_user as namespace_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
     from konductor_core.settings.config import Settings
 
-__all__ = ["NamesTaken", "NoRights", "RedisUsers"]
+__all__ = ["NamesTaken", "NoRights", "RedisUsers", "namespace_of", "user_of"]
 
 log = logging.getLogger(__name__)
 
@@ -55,6 +56,11 @@ class _User(NamedTuple):
     def marks(self) -> set[tuple[str, int]]:
         """The installations that have made it, each with its database."""
         return {(maker, int(db)) for copy in self.trusted for maker, db in _MARK.findall(copy["keys"])}
+
+
+def user_of(namespace: str) -> str:
+    """Return the usual name of a namespace's Redis user."""
+    return USER_PREFIX + namespace
 
 
 def _digest(password: str) -> str:
@@ -105,7 +111,7 @@ class RedisUsers:
 
     async def _candidates(self, namespace: str) -> list[_User]:
         """Return the users with the names that a namespace's user can have: the usual one, and one for a collision."""
-        names = USER_PREFIX + namespace, f"{USER_PREFIX}{namespace}.db{self._db}"
+        names = user_of(namespace), f"{user_of(namespace)}.db{self._db}"
         return [await self._read(name) for name in names if name != self._own_login]
 
     def _own_among(self, users: list[_User]) -> _User | None:
@@ -123,7 +129,7 @@ class RedisUsers:
     async def makers(self) -> set[str]:
         """Return the installations that have made users for this database."""
         names = {name for found in (await self._run("ACL", "USERS")).values() for name in found}
-        users = [await self._read(name) for name in names if namespace_of_user(name)]
+        users = [await self._read(name) for name in names if namespace_of(name)]
         return {maker for user in users for maker, db in user.marks if db == self._db}
 
     async def recognize(self, namespace: str, password: str) -> None:
@@ -224,7 +230,7 @@ class RedisUsers:
     async def _listed(self) -> list[tuple[str, list[str]]]:
         """Return the namespace and the words of the rule of each user of this installation, on each server."""
         rules = [line.split() for lines in (await self._run("ACL", "LIST")).values() for line in lines]
-        return [(namespace_of_user(name), words) for _, name, *words in rules if self._mark in words]
+        return [(namespace_of(name), words) for _, name, *words in rules if self._mark in words]
 
     async def hosts(self) -> set[tuple[str, frozenset[str]]]:
         """Return each namespace with a user and the others that this has access to, as any server has them."""
@@ -249,7 +255,7 @@ class RedisUsers:
     async def namespaces(self) -> set[str]:
         """Return the namespaces that a user on any server is named after, whoever has made it."""
         names = {name for found in (await self._run("ACL", "USERS")).values() for name in found}
-        return set(map(namespace_of_user, names)) - {""}
+        return set(map(namespace_of, names)) - {""}
 
     async def outdated(self, users: Mapping[str, str]) -> tuple[set[str], set[str]]:
         """Return those namespaces whose user must be created again, and the `namespaces` of servers that have returned.
@@ -260,7 +266,7 @@ class RedisUsers:
         returned = answers.keys() - (self._current or set())
         self._current = set(answers)
         if returned:
-            return set(users), {namespace_of_user(name) for server in returned for name in answers[server]} - {""}
+            return set(users), {namespace_of(name) for server in returned for name in answers[server]} - {""}
         return {namespace for names in answers.values() for namespace in users if users[namespace] not in names}, set()
 
     async def _run(self, *words: str) -> dict[str, Any]:
