@@ -223,6 +223,7 @@ async def test_any_number_of_pods_costs_one_connection(any_server: Server) -> No
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.konductor.semaphore("s").define(1)
         await stage.konductor.semaphore("s").acquire(timeout=0, holder="other")
+        await eventually(lambda: controller.sweep.done_at, "the controller has opened the connections of its start")
         before = len(await connections(stage, any_server))
         names = [f"p{number:03}" for number in range(200)]
         for name in names:
