@@ -22,8 +22,8 @@ from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.flows import upkeep
 from konductor_core.kube_client import Conflict, Forbidden, Missing
 from konductor_core.models import BarrierStatus
-from konductor_core.pods.annotations import MIRROR_LABEL
-from konductor_core.values.identity import Kind
+from konductor_core.pods.annotations import CONTROLLER, MIRROR_LABEL
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import INHERITED_OWNER
 
 if TYPE_CHECKING:
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Spec
     from konductor_core.models.objects import Status
-    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Reconciler"]
 
@@ -288,8 +287,9 @@ class Reconciler:
         """Create a missing mirror and return it.
 
         If Redis has recorded one that no longer exists, a user has deleted it: then the object is deleted instead.
+        The semaphore of the election stays, since a reinstall deletes its mirror.
         """
-        if not recorded:
+        if not recorded or key == ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER):
             return None if self._view.is_ending(key.namespace) else await self._create_mirror(key, status)
         found = await self._fetch(key)
         if found is not None and found.uid == recorded:

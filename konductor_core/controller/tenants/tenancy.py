@@ -77,6 +77,8 @@ OWNER_LABEL: Final = "app.kubernetes.io/managed-by"
 SHORTEST_PASSWORD: Final = 32
 END_MARGIN: Final = 0.05
 """Seconds after the end of a former password at which it is removed."""
+UNRECORDED: Final = "deleted"
+"""Stands for the uid of a missing namespace that has a user and no record. Only the user is provably left over."""
 FORMER_TTL: Final = 24 * HOUR
 """Milliseconds for which former passwords stay valid after a Secret has lost the present one."""
 
@@ -204,7 +206,7 @@ class ConnectionSecrets:
         """Have this installation's users removed of those of these namespaces that do not exist."""
         for namespace in namespaces - self._view.namespaces.items.keys():
             if await self._users.name_of(namespace) and namespace not in self._view.namespaces.items:
-                self._uids.setdefault(namespace, "deleted")
+                self._uids.setdefault(namespace, UNRECORDED)
                 self._queue.add(namespace)
 
     def _resource_changed(self, key: ObjectRef, _before: Resource | None, _after: Resource | None) -> None:
@@ -269,8 +271,10 @@ class ConnectionSecrets:
             await self._users.delete(namespace)
         self._logins.pop(namespace, None)
         await self._store.run(upkeep.note_user(self._store.system, namespace, ""))
-        del self._uids[namespace]
+        uid = self._uids.pop(namespace)
         await self._policy.admit(self._uids)
+        if uid == UNRECORDED or namespace == self._store.system:  # a reinstall keeps the records and the election
+            return
         for key in await self._store.objects(namespace):
             epoch = await self._store.run(upkeep.epoch_of(keys_of(key)))
             with suppress(Owned):  # by a new resource

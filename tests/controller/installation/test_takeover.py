@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core import AsyncKonductor, Denied
 from konductor_core.controller.installation import claim, takeover
-from konductor_core.flows import installation
+from konductor_core.flows import installation, upkeep
 from konductor_core.storage import keys
 from konductor_core.values.identity import Kind
 from konductor_core.values.installation import Mark
@@ -197,3 +197,29 @@ async def test_after_an_interrupted_takeover_no_controller_works_until_it_is_rep
         await eventually(lambda: former.leader.leads, "the former controller leads again")
         await blue.konductor.mutex("m").lock()
         await blue.shown("m", Kind.MUTEX, holder=(await blue.konductor.mutex("m").status()).holders[0].holder)
+
+
+@pytest.mark.parametrize("record", ["kept", "lost"])
+@pytest.mark.extended
+async def test_a_reinstall_deletes_nothing_that_is_not_adopted_yet(fresh_server, record):
+    server, election = fresh_server(), (Kind.SEMAPHORE, "konductor-controller", "konductor-system")
+    async with Stage(server.url) as blue, Stage(server.url) as green:
+        async with blue.controller():
+            await applied(blue, {(Kind.MUTEX, "m"): {}})
+            url = await connected(blue)
+        lease = await blue.konductor.mutex("m").lock()
+        await green.api._send("DELETE", "/api/v1/namespaces/etl", None)
+        await taken_over(green)
+        for _ in ("install", "reinstall"):
+            await green.api.add_namespace("konductor-system")
+            async with green.controller() as controller:
+                await connected(green, "konductor-system")
+                await swept(controller)
+                assert green.api.status(*election)["holders"][0]["token"] == controller.leader.token
+            await green.api.remove(*election)
+            await green.api._send("DELETE", "/api/v1/namespaces/konductor-system/secrets/konductor-connection", None)
+            await green.api._send("DELETE", "/api/v1/namespaces/konductor-system", None)
+            if record == "lost":
+                await green.konductor.driver.run(upkeep.note_user("konductor-system", "etl", ""))
+        await lease.renew()
+        assert usable(url) == (record == "kept")
