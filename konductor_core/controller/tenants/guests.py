@@ -6,7 +6,7 @@ still invited, and grant nothing new to the others. They are told first: a chang
 Redis has it. So a guest with new access is never refused, and none acquires after the search for its last lease.
 
 Guests of a deleted host keep their access for as long as its leases wait for a successor, so that they can renew.
-After a takeover, the guests of the former cluster count as invited until the host's new Secret lists them.
+After a takeover, the guests of the former cluster count as invited until the new host has invitations of its own.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from konductor_core.flows import guests, upkeep
 from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import CONNECTION_SECRET, GUESTS
-from konductor_core.values.durations import MEMORY_TTL, SECOND
+from konductor_core.values.durations import DAY, MEMORY_TTL, SECOND
 from konductor_core.values.guests import SHARED_WITH, unlisted
 from konductor_core.values.identity import ObjectRef
 
@@ -92,6 +92,8 @@ class Guests:
         """The guests of each host that was just deleted, and until when they have access."""
         self._inherited: dict[str, frozenset[str]] = {}
         """The guests that each inherited host had in the former cluster."""
+        self._inherited_until: dict[str, float] = {}
+        """When they lose that access, if the host is adopted and invites nobody."""
         self._noted: set[str] = set()
         """The guests whose hosts are noted in Redis."""
         self._reported: dict[str, list[str]] = {}
@@ -226,12 +228,18 @@ class Guests:
             self._granted[host] = wanted
             self._wanted.set()
         if host in self._inherited and secret.guests == wanted:
-            del self._inherited[host]
-            self._wanted.set()
+            self._end_inheritance(host)
         if secret.guests != wanted:
             patch = {"metadata": {"annotations": {GUESTS: ",".join(sorted(wanted)) or None}}}
             with suppress(Conflict, Missing):  # its watch starts the next check
                 await self._api.patch(ObjectRef("Secret", host, CONNECTION_SECRET), patch, version=secret.version)
+
+    def _end_inheritance(self, host: str) -> None:
+        """Let an adopted host's own invitations count. The annotation with them may come after its resources."""
+        until = self._inherited_until.setdefault(host, time.monotonic() + DAY / SECOND)
+        if self._view.is_shared(host) or until <= time.monotonic():
+            del self._inherited[host], self._inherited_until[host]
+            self._wanted.set()
 
     async def _holding(self, host: str, among: frozenset[str]) -> frozenset[str]:
         """Return those of these namespaces that hold something of a host; all of them while its data is not back."""

@@ -12,11 +12,12 @@ from konductor_core.storage import keys
 from konductor_core.values.identity import Kind
 from konductor_core.values.installation import Mark
 from tests.controller.emulation import pods
+from tests.controller.emulation.api import SECRETS
 from tests.controller.emulation.sharing import share, warehouse
 from tests.controller.installation.clusters import refusal, taken_over
 from tests.controller.program import command_of
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, usable
+from tests.controller.tenants.test_tenancy import NAME, connected, usable
 
 SPECS = {
     (Kind.MUTEX, "m"): {},
@@ -120,15 +121,19 @@ async def test_a_guest_keeps_its_access_whichever_namespace_comes_first(fresh_se
         async with AsyncKonductor(url, namespace="warehouse") as k, green.controller() as successor:
             await applied(green, {(Kind.MUTEX, "m"): {}})
             await connected(green)
-            lease = await k.semaphore("s").acquire(holder="@etl/runner", timeout=0)
+            lease = await k.semaphore("s").acquire(holder="laptop", timeout=0)
             await warehouse(green, guests="")
+            await connected(green, "warehouse")
+            await eventually(
+                lambda: "konductor.io/guests" in str(green.api.get_object(SECRETS, "warehouse", NAME)), "listed"
+            )
+            await lease.renew()
+            await share(green, "etl")
 
             async def is_revoked():
                 return not await successor.redis_users.is_guest("team-b")
 
             await eventually(is_revoked, "a guest without an invitation or a lease loses its access")
-            await lease.renew()
-            await share(green, "etl")
             await lease.release()
 
 
