@@ -8,7 +8,7 @@ from koncli.doctor.findings import Finding, bad, doubtful, good
 from koncli.doctor.probe import RefusedError
 from konductor_core.pods.annotations import CONNECTION_SECRET, ENABLED_LABEL
 from konductor_core.storage import keys
-from konductor_core.values.installation import ID_NAMESPACE, TAKEOVER_GUIDE, Mark
+from konductor_core.values.installation import GUIDE, ID_NAMESPACE, Mark
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -33,7 +33,7 @@ def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
     mark = Mark.parse(text)
     own = cluster.installation() if cluster and cluster.has_redis else ""
     if refusal := mark.refusal(own or mark.installation):
-        return bad(refusal, TAKEOVER_GUIDE)
+        return bad(refusal, GUIDE)
     if own:
         return good(f"this Redis belongs to this cluster, installation {own}")
     whose = f"the cluster whose namespace {ID_NAMESPACE} has this uid"
@@ -42,7 +42,7 @@ def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
 
 def refused(report: str) -> Finding:
     """Repeat the Event of a controller that may not use its Redis."""
-    return bad(f"the controller does not start: {report.removesuffix(f': {TAKEOVER_GUIDE}')}", TAKEOVER_GUIDE)
+    return bad(f"the controller does not start: {report.removesuffix(f'; {GUIDE}')}", GUIDE)
 
 
 def installation(deployments: Sequence[Deployment]) -> Finding:

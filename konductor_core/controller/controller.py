@@ -63,7 +63,7 @@ from konductor_core.kube_client import ApiUnavailable, Scope
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.settings.redis_url import with_client_name
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.installation import TAKEOVER_GUIDE
+from konductor_core.values.installation import GUIDE
 
 if TYPE_CHECKING:
     from kubernetes.aio.client import Configuration
@@ -397,7 +397,7 @@ class Controller:
         if not self.redis_check.answered:
             problems.append(self.redis_check.outage)
         elif self.claim.refusal:
-            problems.append(f"{self.claim.refusal}: {TAKEOVER_GUIDE}")
+            problems.append(f"{self.claim.refusal}; {GUIDE}")
         elif self.view.synced and not self.claim.stands:
             problems.append("Redis has not accepted the ID of this installation yet")
         return problems

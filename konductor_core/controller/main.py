@@ -22,7 +22,7 @@ from konductor_core.controller.settings import (
     quota,
     resync_ms,
 )
-from konductor_core.errors import InvalidInput, KonductorError, install
+from konductor_core.errors import InvalidInput, KonductorError, Unavailable, install
 from konductor_core.settings.config import Settings
 from konductor_core.settings.logs import FORMATS, LEVELS, set_up_logging
 
@@ -193,7 +193,11 @@ def take_over(settings: ControllerSettings) -> None:
     """
     from konductor_core.controller.installation import commands
 
-    asyncio.run(commands.take_over(settings))
+    try:
+        asyncio.run(commands.take_over(settings))
+    except (KeyboardInterrupt, Unavailable):
+        click.echo("the takeover has not finished: repeat it, because no controller may work meanwhile", err=True)
+        raise
 
 
 @command.command("unadopted")

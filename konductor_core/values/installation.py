@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-__all__ = ["FOREIGN_REDIS", "ID_NAMESPACE", "INHERITED", "INHERITED_OWNER", "TAKEOVER_GUIDE", "Mark"]
+__all__ = ["FOREIGN_REDIS", "GUIDE", "ID_NAMESPACE", "INHERITED", "INHERITED_OWNER", "UNMARKED", "Mark"]
 
 ID_NAMESPACE: Final = "kube-system"
 """The uid of this namespace is the ID of an installation. It cannot be deleted, so the ID outlasts a reinstall."""
@@ -16,7 +16,10 @@ INHERITED_OWNER: Final = f"cr/{INHERITED}"
 
 FOREIGN_REDIS: Final = "ForeignRedis"
 """The reason of the Event of a controller that may not use its Redis."""
-TAKEOVER_GUIDE: Final = "give each cluster its own Redis, or see docs/clusters.md to take this one over"
+GUIDE: Final = "docs/clusters.md has the steps"
+_REMEDY: Final = "give each cluster its own Redis, or take this one over"
+UNMARKED: Final = f"this Redis has the data of another cluster, written by an earlier release: {_REMEDY}"
+"""The refusal of a Redis without a mark."""
 
 _TAKING_OVER: Final = "taking-over"
 
@@ -37,9 +40,10 @@ class Mark(NamedTuple):
         return cls(installation, state == _TAKING_OVER)
 
     def refusal(self, own: str) -> str:
-        """Return why the installation `own` may not use this Redis, or nothing if it may."""
+        """Return why the installation `own` may not use this Redis and what to do, or nothing if it may."""
         if self.is_taking_over:
-            return f"installation {self.installation} has begun to take this Redis over, and has not finished"
+            remedy = "if konductor-controller take-over no longer runs there, repeat it"
+            return f"installation {self.installation} has not finished its takeover of this Redis: {remedy}"
         if self.installation != own:
-            return f"this Redis belongs to installation {self.installation}, and this cluster is {own}"
+            return f"this Redis belongs to installation {self.installation}, and this cluster is {own}: {_REMEDY}"
         return ""

@@ -15,7 +15,7 @@ from konductor_core.flows import installation
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.installation import FOREIGN_REDIS, TAKEOVER_GUIDE, Mark
+from konductor_core.values.installation import FOREIGN_REDIS, GUIDE, UNMARKED, Mark
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -51,7 +51,7 @@ class Claim:
         self._has_users = has_users
         self._checking = asyncio.Lock()
         self._granted, self._refused = asyncio.Event(), asyncio.Event()
-        self._next_search = 0.0
+        self._next_search = self._reported_at = 0.0
         self._reported = self._outage = ""
         self.refusal = ""
 
@@ -133,7 +133,7 @@ class Claim:
         if not records.namespaces:
             return False, self.refusal  # the installation that had this Redis is about to restore its data
         if not await records.are_of(self._view, self._store):
-            return False, "this Redis has the data of another cluster, written by an earlier release"
+            return False, UNMARKED
         if self._has_users:
             with suppress(NoRights):
                 await self._users.adopt(records.users)
@@ -142,6 +142,7 @@ class Claim:
     def _decide(self, refusal: str) -> None:
         if self.refusal and not refusal:
             log.info("Redis now belongs to this installation")
+            self._reported = ""
         self.refusal = refusal
         if refusal:
             self._granted.clear()
@@ -153,9 +154,8 @@ class Claim:
     async def _report(self) -> None:
         """Write the refusal to the log and as an Event, where `koncli doctor` finds it. That needs no Redis."""
         now = time.time()  # noqa: TID251 - the date of an Event; Redis' clock would take a function of this release
-        identity = f"{self.refusal} {now // EVENT_INTERVAL}"
-        if identity != self._reported:
-            self._reported = identity
+        if self.refusal != self._reported or now > self._reported_at + EVENT_INTERVAL:
+            self._reported, self._reported_at = self.refusal, now
             about = ObjectRef(Kind.SEMAPHORE, self._store.system, CONTROLLER)
-            message = f"{self.refusal}: {TAKEOVER_GUIDE}"
-            await self._notices.tell(about, "", FOREIGN_REDIS, message, identity=identity, now_ms=int(now * SECOND))
+            message, now_ms = f"{self.refusal}; {GUIDE}", int(now * SECOND)
+            await self._notices.tell(about, "", FOREIGN_REDIS, message, identity=str(now_ms), now_ms=now_ms)

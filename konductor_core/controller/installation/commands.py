@@ -15,7 +15,7 @@ from konductor_core.controller.watches.access import configuration, connect
 from konductor_core.controller.watches.view import Namespace, View
 from konductor_core.errors import Denied
 from konductor_core.flows.installation import read_mark
-from konductor_core.values.installation import TAKEOVER_GUIDE
+from konductor_core.values.installation import GUIDE
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -47,7 +47,7 @@ async def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
     async with _connected(settings) as (view, store, users):
         mark = await store.run(read_mark())
         if refusal := mark.refusal(view.installation) if mark else "no controller has claimed this Redis yet":
-            raise Denied(refusal, hint=TAKEOVER_GUIDE)
+            raise Denied(refusal, hint=GUIDE)
         leftovers = await find_unadopted(store, view.namespaces.items)
         for leftover in leftovers:
             state = "in use" if leftover.is_in_use else "unused"

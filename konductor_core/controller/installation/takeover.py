@@ -35,15 +35,15 @@ async def take_over(own: str, store: Store, users: RedisUsers, settings: Control
         return f"this Redis belongs to this installation already, {own}"
     await store.run(installation.write_mark(Mark(own, is_taking_over=True)))
     async with AsyncExitStack() as leases:
-        try:
-            for system in sorted((await Records.read(store)).systems):
+        for system in sorted((await Records.read(store)).systems):
+            try:
                 await _displace_leader(system, store, settings, leases)
-        except WaitTimeout:
-            await store.run(installation.write_mark(former))
-            raise Denied(
-                "nothing was taken over: a controller of the other cluster still leads",
-                hint="controllers up to 0.2.0 do not stand down: uninstall Konductor there, or upgrade it",
-            ) from None
+            except WaitTimeout:
+                await store.run(installation.write_mark(former))
+                raise Denied(
+                    f"nothing was taken over: a controller of the other cluster still leads, in namespace {system}",
+                    hint="controllers up to 0.2.0 do not stand down: uninstall Konductor there, or upgrade it",
+                ) from None
         records = await Records.read(store)  # the former leader may have added to them
         count = await _inherit(records, store)
         if settings.tenancy == "isolated":

@@ -193,7 +193,7 @@ async def test_after_an_interrupted_takeover_no_controller_works_until_it_is_rep
         await green.konductor.driver.run(installation.write_mark(Mark(green.installation, is_taking_over=True)))
         async with green.controller() as successor:
             for stage, controller in ((blue, former), (green, successor)):
-                assert "has not finished" in await refusal(stage, controller)
+                assert "take-over no longer runs there, repeat it" in await refusal(stage, controller)
             await taken_over(green)
             await green.api.apply(Kind.MUTEX, "m", {"keyed": True})
             await eventually(lambda: green.api.condition(Kind.MUTEX, "m", "Ready"), "the conflict is reported")
