@@ -201,7 +201,7 @@ def take_over(settings: ControllerSettings) -> None:
 
 
 @command.command("unadopted")
-@click.option("--delete", is_flag=True, help="Delete those that are not in use.")
+@click.option("--delete", is_flag=True, help="Delete those that nobody holds or waits for.")
 @click.pass_obj
 def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
     """List the objects and Redis users of a takeover that this cluster has not adopted."""

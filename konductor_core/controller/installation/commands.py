@@ -48,7 +48,7 @@ async def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
         mark = await store.run(read_mark())
         if refusal := mark.refusal(view.installation) if mark else "no controller has claimed this Redis yet":
             raise Denied(refusal, hint=GUIDE)
-        leftovers = await find_unadopted(store, view.namespaces.items)
+        leftovers = await find_unadopted(store, users, view.namespaces.items)
         for leftover in leftovers:
             state = "in use" if leftover.is_in_use else "unused"
             if delete:

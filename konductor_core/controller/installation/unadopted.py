@@ -36,19 +36,22 @@ class Leftover(NamedTuple):
         return self.key.id if self.key else "user"
 
 
-async def find_unadopted(store: Store, existing: Collection[str]) -> list[Leftover]:
+async def find_unadopted(store: Store, users: RedisUsers, existing: Collection[str]) -> list[Leftover]:
     """Return the inherited objects and users, and all objects of namespaces that are not among the `existing` ones."""
-    users = await store.run(upkeep.users(store.system))
+    uids = await store.run(upkeep.users(store.system))
     leftovers = []
-    for namespace in sorted({*users, *await store.run(upkeep.marked(store.system))}):
+    for namespace in sorted({*uids, *await store.run(upkeep.marked(store.system))}):
         objects = []
         for key in await store.objects(namespace):
             status = await store.glance(key)
             if status is not None and (status.owner == INHERITED_OWNER or namespace not in existing):
                 objects.append(Leftover(namespace, key, await _is_in_use(status, store), status.owner))
         leftovers += objects
-        if users.get(namespace) == INHERITED:
-            leftovers.append(Leftover(namespace, None, any(leftover.is_in_use for leftover in objects)))
+        with suppress(NoRights):  # then no user was made
+            if uids.get(namespace) == INHERITED and await users.name_of(namespace):
+                # A guest may hold permits in a shared namespace.
+                is_in_use = any(leftover.is_in_use for leftover in objects) or await users.is_guest(namespace)
+                leftovers.append(Leftover(namespace, None, is_in_use))
     return leftovers
 
 
@@ -70,9 +73,6 @@ async def delete_unused(leftover: Leftover, store: Store, users: RedisUsers) -> 
         return False
     if (await store.run(upkeep.users(store.system))).get(leftover.namespace) != INHERITED:
         return False
-    with suppress(NoRights):  # then no user was made
-        if await users.is_guest(leftover.namespace):  # it may hold permits in a shared namespace
-            return False
-        await users.delete(leftover.namespace)
+    await users.delete(leftover.namespace)
     await store.run(upkeep.note_user(store.system, leftover.namespace, ""))
     return True
