@@ -52,10 +52,11 @@ CONFIRMATION_MS: Final = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """One lease of one object."""
+    """One lease of one object. It `is_of_unknown_pod` if a holder may be a pod of another cluster."""
 
     ref: ObjectRef
     lease: Holder
+    is_of_unknown_pod: bool = False
 
     @property
     def holder(self) -> str:
@@ -147,7 +148,7 @@ class WaitGraph:
         self.unread = scene.unread
         self.failed_waits = scene.failed_waits
         self.hosts = [WaitGraph(host) for host in scene.hosts]
-        self.unknown_pods = scene.unknown_pods
+        self._unknown_pods = scene.unknown_pods
         self.obstacles = {each.who: each for each in scene.awaited.obstacles}
         self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in scene.statuses}
         self.now_ms = max([scene.awaited.now_ms, *(each.now_ms for each in scene.statuses)])
@@ -193,7 +194,10 @@ class WaitGraph:
 
     def _add(self, ref: ObjectRef, status: Status) -> None:
         if isinstance(status, PermitStatus):
-            self.held[ref] = [Held(ref, lease) for lease in status.holders]
+            self.held[ref] = [
+                Held(ref, lease, any(user.uid in self._unknown_pods for user in lease.users))
+                for lease in status.holders
+            ]
             self._queue(ref, status.waiters)
             if isinstance(status, SemaphoreStatus) and status.spec.permits and (cap := cap_of(status)):
                 self.caps[ref] = Cap(status, cap)

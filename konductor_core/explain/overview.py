@@ -142,6 +142,8 @@ def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
     if isinstance(status := graph.statuses.get(ref), PermitStatus) and status.holders_total:
         holders = named([each.holder for each in graph.held[ref]], status.holders_total)
         reason += f"; held by {holders}" if is_paused(status) else f", by {holders}"
+        if endless := [held.holder for held in graph.held[ref] if held.is_of_unknown_pod and not held.lease.expires_ms]:
+            reason += f"; no TTL and no known pod of this cluster: {named(endless)}"
     namespaces = status.namespaces if isinstance(status, PermitStatus) else ()
     if isinstance(status, PermitStatus) and namespaces:
         reason += f"; in use by namespace: {by_namespace(status)}"

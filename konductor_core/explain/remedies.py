@@ -143,6 +143,8 @@ def _of_holders(leases: Sequence[Held], when: str) -> Iterator[Remedy]:
     """Yield the ways to end a lease: by ending the first holder, or else behind the back of one."""
     held = leases[0]
     namespace, pods = held.lease.namespace or held.ref.namespace, [user.pod for user in held.lease.users if user.pod]
+    if held.is_of_unknown_pod:
+        pods = []  # kubectl would find none, or another one of that name
     if pods and when:
         yield Remedy(f"see what {held.holder} does", _kubectl(namespace, "logs", f"pod/{pods[0]}"), "logs")
     if held.end and held.end.uid:

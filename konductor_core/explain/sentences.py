@@ -199,7 +199,7 @@ def _until(graph: WaitGraph, held: Held) -> str:
     if held.end:
         return f"it is kept until {held.end}" + ("" if lease.members else ", although none of its pods runs now")
     if lease.expires_ms is None:
-        if any(user.uid in graph.unknown_pods for user in lease.users):
+        if held.is_of_unknown_pod:
             return "the lease has no end, and its pod is not known in this cluster: only a release ends it"
         gone = f", or pod {lease.pod}{of_guest(lease)} is gone" if lease.uid and lease.pod else ""
         return f"the lease has no end: it lasts until it is released{gone}"

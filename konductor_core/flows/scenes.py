@@ -51,6 +51,9 @@ LATEST_READ: Final = 100
 ITEMS_READ: Final = 500
 """The limit of holders, arrivals or members that are read of each key."""
 
+PODS_CHECKED: Final = 100
+"""The limit of holders of which Redis is asked if their pods are known, each in one call."""
+
 
 @dataclass(frozen=True, slots=True)
 class Awaited:
@@ -70,7 +73,8 @@ class Scene:
     """The objects of a namespace. Each snapshot is consistent, but they were read one after the other.
 
     `failed_waits` has the failed objects by the pods whose waits have ended there. `hosts` are the namespaces that are
-    shared with this one. `unknown_pods` are the uids of holders without a TTL that are no known pods of the cluster.
+    shared with this one. `unknown_pods` are the uids of holders that are no known pods of the cluster. Only those
+    are checked that have no TTL, or keep others waiting.
     """
 
     namespace: str
@@ -99,14 +103,24 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
             unread += more
     awaited = yield from read_awaited(namespace)
     failed_waits = yield from read_failed_waits(statuses)
-    unknown = yield from unknown_among(namespace, _pods_without_ttl(statuses)[:ITEMS_READ])
+    unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
     return Scene(namespace, tuple(statuses), awaited, unread, failed_waits, unknown_pods=unknown)
 
 
-def _pods_without_ttl(statuses: Iterable[Status]) -> list[str]:
-    """Return the uids of the pods whose leases never expire."""
-    leases = [lease for status in statuses if isinstance(status, PermitStatus) for lease in status.holders]
-    return sorted({user.uid for lease in leases if lease.expires_ms is None for user in lease.users} - {""})
+def _pods_in_the_way(statuses: Iterable[Status]) -> list[str]:
+    """Return the uids of the pods whose leases never expire, then of those that hold what others wait for."""
+    endless: list[str] = []
+    awaited: list[str] = []
+    for status in statuses:
+        if not isinstance(status, PermitStatus):
+            continue
+        for lease in status.holders:
+            uids = [user.uid for user in lease.users if user.uid]
+            if lease.expires_ms is None:
+                endless += uids
+            elif status.waiting:
+                awaited += uids
+    return list(dict.fromkeys([*endless, *awaited]))
 
 
 def read_with_hosts(namespace: str, what: str = "") -> Flow[Scene]:

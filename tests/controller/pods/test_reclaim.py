@@ -10,8 +10,13 @@ import pytest
 
 from konductor_core import Konductor
 from konductor_core.controller.watches.view import Pod
+from konductor_core.explain.overview import overview
 from konductor_core.flows import pod_notes, presence
+from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.scenes import read_scene
+from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.process import Owner
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
@@ -153,9 +158,12 @@ async def test_a_pod_of_another_cluster_keeps_its_lease_and_one_that_a_former_re
         async with stage.controller():
             await only(stage, "runner")
         with Konductor(any_server.url, namespace="etl") as k:
-            assert "its pod is not known in this cluster: only a release ends it" in str(
-                k.explain("semaphore/s").to_dict()
-            )
+            k.driver.call(AcquireRequest((ObjectKeys("etl", S, "s"),), (5,), "next", owner=Owner()).call("wait"))
+            said = str(k.explain("semaphore/s").to_dict())
+            assert "its pod is not known in this cluster: only a release ends it" in said
+            assert ("force-release s runner" in said, "kubectl" in said) == (True, False)
+            (stuck,) = overview(k.driver.run(read_scene("etl"))).stuck
+            assert stuck.text.endswith("no TTL and no known pod of this cluster: runner")
 
 
 async def test_the_queued_request_of_a_dead_pod_ends(any_server: Server) -> None:
