@@ -34,6 +34,7 @@
 --@include lib/contenders
 --@include lib/claims
 --@include lib/places
+--@include lib/ejection
 --@include lib/turns
 --@include lib/finish
 --@include lib/permit_lifecycle

@@ -9,7 +9,7 @@
 --@import keys: USES
 --@import listeners: end_waits
 --@import once: lease_to_run, stop_running
---@import permit_lifecycle: lifecycle, object_for
+--@import permits: lifecycle, object_for
 --@import retries: memory_key, recall, remember
 
 -- The runner may repeat its completion; any other caller is too late. The reply writes a field again, because the

@@ -8,7 +8,7 @@
 --@import journal: record
 --@import keys: USES
 --@import once: lease_to_run, stop_running
---@import permit_lifecycle: object_for
+--@import permits: object_for
 --@import retries: recall, remember
 
 local function decide(object, request, holder, token, reason)

@@ -8,7 +8,7 @@
 --@import journal: note_awaited
 --@import keys: MAKES
 --@import listeners: keep_listener
---@import permit_lifecycle: object_for
+--@import permits: object_for
 
 operation('once_wait', GROWS, function()
   local object = object_for(MAKES)

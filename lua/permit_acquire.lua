@@ -24,13 +24,12 @@
 --@import holds: holds
 --@import journal: announce, record
 --@import key_lists: key_lists
---@import keys: MAKES, keys
+--@import keys: MAKES
 --@import leases: add_lease, describe_lease, grant, moment_for
 --@import member_lists: member_name
---@import names: is_parked, lease_key, namespace_of, request_key
---@import permit_lifecycle: lifecycle
+--@import names: id_of, is_parked, lease_key, namespace_of, request_key
 --@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named
---@import permits: object_of_key, return_lease
+--@import permits: lifecycle, return_lease
 --@import places: stands_in
 --@import pod_notes: note_pod
 --@import requests: forget_waiter, leave_queue, read_request, wake_followers
@@ -42,13 +41,8 @@ local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to
 
 -- Opens the objects of a request, and creates the keys among them.
 local function open_items(asked)
-  for i, item in ipairs(asked.items) do
-    if OBJECTS[item.id] then
-      error('KONDUCTOR ' .. item.id .. ' is named twice')
-    end
-    item.object = i == 1 and object_of_key() or object_named(item.id)
-    keys.follow(item.object, MAKES, lifecycle)
-    item.id = item.object.id
+  for _, item in ipairs(asked.items) do
+    item.object = object_named(item.id, MAKES)
   end
 end
 
@@ -65,6 +59,13 @@ local function read_pairs(asked)
     end
   end
   check_count(#asked.items)
+  local is_named = {}
+  for _, item in ipairs(asked.items) do
+    if is_named[item.id] then
+      error('KONDUCTOR ' .. item.id .. ' is named twice')
+    end
+    is_named[item.id] = true
+  end
 end
 
 -- Returns the request as its arguments describe it, with the objects opened.
@@ -72,7 +73,8 @@ local function read_arguments()
   local asked = {
     id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
     priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
-    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], items = {{permits = whole(9, 'permits', 1)}}, client = '', work = '',
+    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '',
+    items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
   }
   read_pairs(asked)
   asked.member = member_name(asked.pod, asked.uid, asked.node, asked.client)

@@ -10,8 +10,7 @@
 --@import keys: keys
 --@import names: index_key
 --@import ownership: is_foreign, is_successor
---@import permit_lifecycle: lifecycle
---@import permits: object_of_key
+--@import permits: lifecycle, object_of_key
 
 -- True if the spec would change what a lease of the object is. That takes a new object.
 local function changes_kind(object, spec)

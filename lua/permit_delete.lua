@@ -9,7 +9,7 @@
 --@import journal: announce, broadcast, record
 --@import keys: keys
 --@import ownership: may_delete
---@import permit_lifecycle: lifecycle, object_for
+--@import permits: lifecycle, object_for
 --@import retries: recall, remember
 
 -- Returns false if there is more to end than one call may.

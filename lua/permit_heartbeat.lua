@@ -14,9 +14,9 @@
 --@import places: stands_in, sticking_point
 --@import requests: read_request
 
--- True if only permit_acquire can go on with the object: it is keyed now, or its copy of the spec is old.
+-- True if only permit_acquire can go on with the object: it is keyed now, or its spec has changed.
 local function is_outdated(object)
-  return object.keyed ~= (object.parent and call('HGET', object.parent, 'keyed') or false)
+  return object.has_new_spec or object.keyed ~= (object.parent and call('HGET', object.parent, 'keyed') or false)
 end
 
 -- Returns in how many ms the first few waiters should look again, -1 for all others.

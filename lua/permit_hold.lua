@@ -10,7 +10,7 @@
 --@import keys: USES
 --@import leases: moment_after
 --@import membership: membership
---@import permit_lifecycle: object_for
+--@import permits: object_for
 
 local function keep(object, holder, lease, seen)
   if lease then

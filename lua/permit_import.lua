@@ -15,8 +15,7 @@
 --@import member_lists: MEMBER, MEMBERS_LIMIT, member_name
 --@import names: lease_key
 --@import pauses: pauses
---@import permit_lifecycle: lifecycle, object_for
---@import permits: in_use
+--@import permits: in_use, lifecycle, object_for
 --@import requests: leave_queue
 --@import restore: restore
 --@import retries: recall

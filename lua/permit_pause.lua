@@ -6,17 +6,16 @@
 -- GUARANTEE: of two pauses the later end counts; a retry changes nothing.
 
 --@import finish: finish, next_moment
---@import keys: MAKES, keys
+--@import keys: MAKES
 --@import leases: moment_after
+--@import names: id_of, split_id
 --@import pauses: pauses
---@import permit_lifecycle: lifecycle
---@import permits: object_of_key
+--@import permits: object_for
 --@import retries: recall, remember
 
 operation('permit_pause', GROWS, function()
   local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
-  local object = object_of_key()
-  keys.follow(object, object.parent and MAKES, lifecycle)
+  local object = object_for(split_id(id_of(KEY)) and MAKES)
   if object.epoch and not recall(object, request) then
     remember(object, request, PAUSED)
     pauses.begin(object, end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4])

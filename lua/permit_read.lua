@@ -16,8 +16,7 @@
 --@import membership: membership
 --@import names: lease_key
 --@import pauses: pauses
---@import permit_lifecycle: object_for
---@import permits: in_use
+--@import permits: in_use, object_for
 --@import requests: followers_of, request_of
 --@import shares: shares
 
@@ -106,7 +105,11 @@ operation('permit_read', FREES, function()
   if not object.epoch then
     return {ABSENT, -1}
   end
+  local opened = #OBJECTS
   local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the queue
+  if #OBJECTS > opened then
+    finish() -- they have left the queues of further objects
+  end
   local fields = read_fields(object.meta)
   local reply = {
     READ, until_moment(next_moment(object)), text(NOW), in_use(object),

@@ -9,8 +9,7 @@
 --@import keys: USES
 --@import membership: membership
 --@import names: is_parked, request_key, wake_key
---@import permit_lifecycle: object_for
---@import permits: conclude, return_lease
+--@import permits: conclude, object_for, return_lease
 --@import requests: forget_waiter
 --@import retries: recall, remember
 --@import shortcuts: release_shortcut

@@ -11,8 +11,7 @@
 --@import keys: USES
 --@import leases: moment_after, set_expiry
 --@import membership: membership
---@import permit_lifecycle: object_for
---@import permits: STARTED, conclude
+--@import permits: STARTED, conclude, object_for
 --@import requests: confirm
 
 -- Renews a lease for its only member.
@@ -65,7 +64,8 @@ operation('permit_renew', FREES, function()
     return {RENEWED, -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
   local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4])
-  if is_plain and object.expiry_before > NOW then -- a confirmation: nothing has become free, and no end is earlier
+  -- After a confirmation, nothing has become free, and no end is earlier.
+  if is_plain and object.expiry_before > NOW and not object.has_new_spec then
     conclude(object)
     announce(object)
     return reply

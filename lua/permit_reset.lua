@@ -7,7 +7,7 @@
 --@import finish: finish, next_moment
 --@import journal: broadcast, record
 --@import keys: keys
---@import permit_lifecycle: lifecycle, object_for
+--@import permits: lifecycle, object_for
 --@import retries: recall, remember
 
 operation('permit_reset', FREES, function()

@@ -8,7 +8,7 @@
 --@import finish: finish, next_moment
 --@import keys: keys
 --@import pauses: pauses
---@import permit_lifecycle: object_for
+--@import permits: object_for
 --@import retries: recall, remember
 
 operation('permit_resume', FREES, function()

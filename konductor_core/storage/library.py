@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_3fef7c34a2"
+NAME: Final = "konductor_0b3c69ec56"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -4,10 +4,11 @@
 --@import journal: broadcast, set, wake
 --@import key_lists: key_lists
 --@import names: awaited_key, index_key, meta_of, split_id
---@export MAKES, USES, keys
+--@export MAKES, MENTIONS, USES, keys
 
 -- What a call does with the object that it names: the first one that `MAKES` a key creates it, any other `USES` it.
-local MAKES, USES = 'makes', 'uses'
+-- A call that `MENTIONS` an object only looks after the requests and leases that are there, and is never refused.
+local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 
 local keys = {}
 
@@ -103,12 +104,13 @@ do
   -- `use` may name a keyed object without a key.
   function keys.follow(object, use, kind)
     if not object.parent then
-      if use and object.keyed then
+      if use and use ~= MENTIONS and object.keyed then
         refuse('KEYED', object.id)
       end
       return
+    elseif use ~= MENTIONS then
+      object.used = use == MAKES
     end
-    object.used = use == MAKES
     local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
     if version and version == object.keyed and is_whole(object) then
       return
@@ -116,7 +118,7 @@ do
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
     local within = string.match(object.keyed or '', '^%d+')
     local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
-    if p[1] and not version then
+    if p[1] and not version and use ~= MENTIONS then
       refuse('NOTKEYED', object.id)
     elseif not p[1] and is_kept then
       object.permits = 0 -- the parent was deleted, and may be created again: its leases live on, and no new ones begin
@@ -126,7 +128,7 @@ do
     end
     local resumes = tonumber(p[2] or '') or 0
     object.resumes = resumes > NOW and resumes
-    if object.epoch and p[1] and is_kept then
+    if object.epoch and version and p[1] and is_kept then
       object.kept = within == p[1] and object.kept or 0 -- to be listed again
       kind.update(object, inherited_spec(object, kind.fields))
     elseif p[1] and object.used then

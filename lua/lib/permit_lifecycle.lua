@@ -1,18 +1,15 @@
 -- Starts and ends the epochs of objects that grant permits, and gives them their specs.
 
---@import journal: record, save, set, wake
+--@import journal: record, save, wake
 --@import key_lists: key_lists
 --@import keys: keys
---@import names: guest_of, lease_key
+--@import names: lease_key
 --@import pauses: pauses
---@import permits: drop_lease, entry_of, is_too_large, object_named, object_of_key
---@import requests: leave_queue, order_of, read_request, request_of
+--@import permits: drop_lease, entry_of, lifecycle
+--@import requests: leave_queue, order_of, read_request
 --@import retries: next_epoch, recall, remember
 --@import shares: shares
 --@import slots: slots
---@export lifecycle, object_for
-
-local lifecycle = {}
 
 do
   local BATCH = 500
@@ -166,49 +163,6 @@ do
     end
   end
 
-  -- Lets a queued request ask again if it exceeds a lowered limit: it gets the reason. So does one for several objects,
-  -- of which a new one was missing: it returns to its place in all of their queues. True if the request left.
-  local function eject(object, holder)
-    local request = request_of(object, holder)
-    if guest_of(holder) then
-      set(object, 'shared', '1') -- it may have waited for the object's creation
-    end
-    if request and object.is_new and #request.items > 1 then
-      leave_queue(object, holder)
-      wake(request.id, 'look')
-      return true
-    end
-    for _, item in ipairs(request and request.items or {}) do
-      if object.cap and item.id ~= object.id and may_go_on() then
-        set(object, 'several', '1')
-        object_named(item.id) -- under a lower cap, the request may have to give up its turn there
-      elseif item.id == object.id and is_too_large(object, item.permits) then
-        for _, other in ipairs(request.items) do
-          leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
-        end
-        record(object, 'ejected', holder, '', text(item.permits), '')
-        wake(request.id, 'look')
-        return true
-      end
-    end
-    return not request
-  end
-
-  -- Ejects all requests that must ask again. Beyond the steps of a call, they do so at their heartbeat.
-  local function eject_all(object)
-    local kept, holders = 0, {}
-    repeat
-      for _, holder in ipairs(holders) do
-        if not may_go_on() then
-          return
-        end
-        kept = kept + (eject(object, holder) and 0 or 1)
-      end
-      holders = object.waiters > 0 and (object.permits > 0 or object.is_new)
-        and members(object.queue, kept, BATCH) or {}
-    until #holders == 0
-  end
-
   -- Returns the spec in the arguments of `permit_define` and `permit_import`, without its owner.
   function lifecycle.read_spec()
     return {
@@ -252,7 +206,7 @@ do
     end
     object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
     object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
-    eject_all(object)
+    object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
   end
 
   -- The kind of all objects that grant permits, for `keys.follow`.
@@ -264,11 +218,4 @@ do
     lifecycle.write_spec(object, spec)
     record(object, 'created', '', '', spec.permits, 'by ' .. spec.owner)
   end
-end
-
--- Returns the object that the call is routed by, up to date. `use` says what the call does with a key.
-local function object_for(use)
-  local object = object_of_key()
-  keys.follow(object, use, lifecycle)
-  return object
 end

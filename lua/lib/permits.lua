@@ -3,14 +3,14 @@
 --@import grace: prolong_for_grace
 --@import journal: check_types, record, save, set
 --@import key_lists: key_lists
---@import keys: keys
+--@import keys: MENTIONS, keys
 --@import limits: limits
 --@import names: id_of, lease_key, meta_of, spare_key
 --@import retries: forget, remember
 --@import shares: shares
 --@import slots: slots
 --@export STARTED, check_count, conclude, drop_lease, end_lease, entry_of, expect_end, fits, head_of, in_use
---@export is_too_large, next_expiry, object_named, object_of_key, return_lease, terms_of
+--@export is_too_large, lifecycle, next_expiry, object_for, object_named, object_of_key, return_lease, terms_of
 
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000
@@ -20,6 +20,9 @@ local WEIGHT_OF_ENDLESS = 2 ^ 40
 local TYPES = {
   leases = 'zset', weights = 'hash', queue = 'zset', ageing = 'zset', waiting = 'hash', events = 'stream',
 }
+
+-- The functions that create, update and clear an object. lib/permit_lifecycle adds them.
+local lifecycle = {}
 
 -- In place of the time to a lease's end: the request counts as a start, which is neither renewed nor released.
 local STARTED = -2
@@ -233,8 +236,9 @@ local function terms_of(object)
   return object.terms
 end
 
--- Opens an object by reading its hash. For a calm object, nothing else needs to be read.
-local function open(id, meta)
+-- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
+-- object in another way. For a calm object, only its hash is read. `use` is that of `keys.follow`.
+local function open(id, meta, use)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
     'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict', 'limit', 'paused')
   local object = {
@@ -259,6 +263,7 @@ local function open(id, meta)
   if object.calm <= NOW then
     look(object)
   end
+  keys.follow(object, use, lifecycle)
   return object
 end
 
@@ -269,12 +274,17 @@ local function check_count(objects)
   end
 end
 
--- Returns the object that the call is routed by.
-local function object_of_key()
-  return open(id_of(KEY), KEY)
+-- Returns the object that the call is routed by. `use` says what the call does with a key.
+local function object_for(use)
+  return open(id_of(KEY), KEY, use)
 end
 
--- Returns another object, which a request names.
-local function object_named(id)
-  return OBJECTS[id] or open(id, meta_of(id))
+-- Returns that object for a call that is never refused.
+local function object_of_key()
+  return object_for(MENTIONS)
+end
+
+-- Returns an object that a request names.
+local function object_named(id, use)
+  return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end

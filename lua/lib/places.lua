@@ -122,7 +122,8 @@ end
 local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if not object.epoch or object.done or is_too_large(object, item.permits)
+    local needs_key = object.keyed and not object.parent
+    if not object.epoch or needs_key or object.done or is_too_large(object, item.permits)
       or newest.supersedes(object, request.time) or is_too_old(object, request) then
       return object
     end

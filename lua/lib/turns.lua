@@ -2,6 +2,7 @@
 
 --@import claims: check_grants, note_offer
 --@import contenders: BACKFILL_SCAN, next_contender
+--@import ejection: eject_all
 --@import journal: set, wake
 --@import key_lists: key_lists
 --@import leases: grant, moment_after, ttl_for
@@ -112,6 +113,9 @@ local function serve()
     local i = 1
     while OBJECTS[i] do
       local object = OBJECTS[i]
+      if object.has_new_spec then
+        eject_all(object)
+      end
       if object.waiters > 0 then
         check_grants(object)
         promote(object)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core import KonductorError
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, PROBE_WINDOW
 from tests.scripts.audit import assert_leases_agree
@@ -341,3 +342,40 @@ def test_every_object_that_changed_is_nudged(two: Bench) -> None:
     two.client.delete("konductor:{team}:dirty")
     both(two, "a").attempt()
     assert sorted(two.client.zrange("konductor:{team}:dirty", 0, -1)) == ["semaphore/x", "semaphore/y"]
+
+
+@pytest.fixture
+def api(bench):
+    """A keyed semaphore of two permits, next to `y` with one."""
+    bench.semaphore(1, name="y")
+    return bench.semaphore(2, keyed=True, max_per_namespace=2)
+
+
+def test_a_waiter_asks_on_after_its_keyed_semaphore_has_changed(bench, api):
+    first = bench.k.semaphore("x", key="a").acquire()
+    waiter = bench.ask("w", several={"x/a": 2, "y": 1})
+    assert waiter.wait().code == Code.QUEUED
+    api.define(5, keyed=True, max_per_namespace=2)
+    assert waiter.wait().code == Code.QUEUED
+    first.release()
+    assert waiter.wait().granted
+
+
+@pytest.mark.parametrize("permits", [2, 4])
+def test_a_release_of_another_object_judges_a_key_by_its_present_limit(bench, api, permits):
+    api.define(3, keyed=True)
+    held = bench.k.semaphore("y").acquire()
+    waiter = bench.ask("w", several={"x/a": 2, "y": 1})
+    assert waiter.wait().object == "semaphore/y"
+    bench.k.semaphore("x", key="a").acquire(permits // 2)
+    api.define(permits, keyed=True)
+    held.release()
+    assert bench.holders("y") == ({"w": 1} if permits == 4 else {})
+
+
+def test_an_object_that_is_named_twice_is_refused_before_a_key_is_created(bench, api):
+    before = bench.dump()
+    arguments = ("r", "w", "try", 0, -1, "", "", "", 1, "semaphore/y", 1, "semaphore/y", 1)
+    with pytest.raises(KonductorError, match="named twice"):
+        bench.fcall("permit_acquire", bench.keys("x/a").meta, *arguments)
+    assert bench.dump() == before

@@ -1,5 +1,5 @@
-#!lua name=konductor_3fef7c34a2
-local LIBRARY = 'konductor_3fef7c34a2'
+#!lua name=konductor_0b3c69ec56
+local LIBRARY = 'konductor_0b3c69ec56'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -557,7 +557,7 @@ local broadcast, set, wake = lib.journal.broadcast, lib.journal.set, lib.journal
 local key_lists = lib.key_lists.key_lists
 local awaited_key, index_key, meta_of, split_id = lib.names.awaited_key, lib.names.index_key,
   lib.names.meta_of, lib.names.split_id
-local MAKES, USES = 'makes', 'uses'
+local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 local keys = {}
 do
   local FIRST_WAITERS = 3
@@ -624,12 +624,13 @@ do
   end
   function keys.follow(object, use, kind)
     if not object.parent then
-      if use and object.keyed then
+      if use and use ~= MENTIONS and object.keyed then
         refuse('KEYED', object.id)
       end
       return
+    elseif use ~= MENTIONS then
+      object.used = use == MAKES
     end
-    object.used = use == MAKES
     local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
     if version and version == object.keyed and is_whole(object) then
       return
@@ -637,7 +638,7 @@ do
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
     local within = string.match(object.keyed or '', '^%d+')
     local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
-    if p[1] and not version then
+    if p[1] and not version and use ~= MENTIONS then
       refuse('NOTKEYED', object.id)
     elseif not p[1] and is_kept then
       object.permits = 0 -- the parent was deleted, and may be created again: its leases live on, and no new ones begin
@@ -647,7 +648,7 @@ do
     end
     local resumes = tonumber(p[2] or '') or 0
     object.resumes = resumes > NOW and resumes
-    if object.epoch and p[1] and is_kept then
+    if object.epoch and version and p[1] and is_kept then
       object.kept = within == p[1] and object.kept or 0 -- to be listed again
       kind.update(object, inherited_spec(object, kind.fields))
     elseif p[1] and object.used then
@@ -710,7 +711,7 @@ do
     end
   end
 end
-lib.keys = {MAKES=MAKES, USES=USES, keys=keys}
+lib.keys = {MAKES=MAKES, MENTIONS=MENTIONS, USES=USES, keys=keys}
 end
 do
 local drop_past, record = lib.journal.drop_past, lib.journal.record
@@ -1233,7 +1234,7 @@ local prolong_for_grace = lib.grace.prolong_for_grace
 local check_types, record, save, set = lib.journal.check_types, lib.journal.record, lib.journal.save,
   lib.journal.set
 local key_lists = lib.key_lists.key_lists
-local keys = lib.keys.keys
+local MENTIONS, keys = lib.keys.MENTIONS, lib.keys.keys
 local limits = lib.limits.limits
 local id_of, lease_key, meta_of, spare_key = lib.names.id_of, lib.names.lease_key, lib.names.meta_of,
   lib.names.spare_key
@@ -1247,6 +1248,7 @@ local WEIGHT_OF_ENDLESS = 2 ^ 40
 local TYPES = {
   leases = 'zset', weights = 'hash', queue = 'zset', ageing = 'zset', waiting = 'hash', events = 'stream',
 }
+local lifecycle = {}
 local STARTED = -2
 local function entry_of(object, request)
   return object.window and request.holder .. '#' .. (request.reserved or request.id) or request.holder
@@ -1417,7 +1419,7 @@ local function terms_of(object)
   end
   return object.terms
 end
-local function open(id, meta)
+local function open(id, meta, use)
   local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
     'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict', 'limit', 'paused')
   local object = {
@@ -1442,6 +1444,7 @@ local function open(id, meta)
   if object.calm <= NOW then
     look(object)
   end
+  keys.follow(object, use, lifecycle)
   return object
 end
 local function check_count(objects)
@@ -1449,16 +1452,19 @@ local function check_count(objects)
     error('KONDUCTOR a request may name ' .. OBJECTS_LIMIT .. ' objects, got ' .. objects, 0)
   end
 end
-local function object_of_key()
-  return open(id_of(KEY), KEY)
+local function object_for(use)
+  return open(id_of(KEY), KEY, use)
 end
-local function object_named(id)
-  return OBJECTS[id] or open(id, meta_of(id))
+local function object_of_key()
+  return object_for(MENTIONS)
+end
+local function object_named(id, use)
+  return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end
 lib.permits = {STARTED=STARTED, check_count=check_count, conclude=conclude, drop_lease=drop_lease,
   end_lease=end_lease, entry_of=entry_of, expect_end=expect_end, fits=fits, head_of=head_of, in_use=in_use,
-  is_too_large=is_too_large, next_expiry=next_expiry, object_named=object_named, object_of_key=object_of_key,
-  return_lease=return_lease, terms_of=terms_of}
+  is_too_large=is_too_large, lifecycle=lifecycle, next_expiry=next_expiry, object_for=object_for,
+  object_named=object_named, object_of_key=object_of_key, return_lease=return_lease, terms_of=terms_of}
 end
 do
 local pod_fields = lib.guests.pod_fields
@@ -2229,7 +2235,8 @@ end
 local function sticking_point(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if not object.epoch or object.done or is_too_large(object, item.permits)
+    local needs_key = object.keyed and not object.parent
+    if not object.epoch or needs_key or object.done or is_too_large(object, item.permits)
       or newest.supersedes(object, request.time) or is_too_old(object, request) then
       return object
     end
@@ -2283,8 +2290,57 @@ lib.places = {enter_queue=enter_queue, is_placed=is_placed, mark_waiter=mark_wai
   settle=settle, stands_in=stands_in, sticking_point=sticking_point}
 end
 do
+local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
+local guest_of = lib.names.guest_of
+local entry_of, is_too_large, object_named = lib.permits.entry_of, lib.permits.is_too_large,
+  lib.permits.object_named
+local leave_queue, request_of = lib.requests.leave_queue, lib.requests.request_of
+local BATCH = 500
+local function eject(object, holder)
+  local request = request_of(object, holder)
+  if guest_of(holder) then
+    set(object, 'shared', '1') -- it may have waited for the object's creation
+  end
+  if request and object.is_new and #request.items > 1 then
+    leave_queue(object, holder)
+    wake(request.id, 'look')
+    return true
+  end
+  for _, item in ipairs(request and request.items or {}) do
+    if object.cap and item.id ~= object.id and may_go_on() then
+      set(object, 'several', '1')
+      object_named(item.id) -- under a lower cap, the request may have to give up its turn there
+    elseif item.id == object.id and is_too_large(object, item.permits) then
+      for _, other in ipairs(request.items) do
+        leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
+      end
+      record(object, 'ejected', holder, '', text(item.permits), '')
+      wake(request.id, 'look')
+      return true
+    end
+  end
+  return not request
+end
+local function eject_all(object)
+  local kept, holders = 0, {}
+  object.has_new_spec = false
+  repeat
+    for _, holder in ipairs(holders) do
+      if not may_go_on() then
+        return
+      end
+      kept = kept + (eject(object, holder) and 0 or 1)
+    end
+    holders = object.waiters > 0 and (object.permits > 0 or object.is_new)
+      and members(object.queue, kept, BATCH) or {}
+  until #holders == 0
+end
+lib.ejection = {eject_all=eject_all}
+end
+do
 local check_grants, note_offer = lib.claims.check_grants, lib.claims.note_offer
 local BACKFILL_SCAN, next_contender = lib.contenders.BACKFILL_SCAN, lib.contenders.next_contender
+local eject_all = lib.ejection.eject_all
 local set, wake = lib.journal.set, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
 local grant, moment_after, ttl_for = lib.leases.grant, lib.leases.moment_after, lib.leases.ttl_for
@@ -2383,6 +2439,9 @@ local function serve()
     local i = 1
     while OBJECTS[i] do
       local object = OBJECTS[i]
+      if object.has_new_spec then
+        eject_all(object)
+      end
       if object.waiters > 0 then
         check_grants(object)
         promote(object)
@@ -2495,19 +2554,17 @@ lib.finish = {WATCHERS=WATCHERS, finish=finish, look_again=look_again, next_mome
   note_look=note_look}
 end
 do
-local record, save, set, wake = lib.journal.record, lib.journal.save, lib.journal.set, lib.journal.wake
+local record, save, wake = lib.journal.record, lib.journal.save, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
-local guest_of, lease_key = lib.names.guest_of, lib.names.lease_key
+local lease_key = lib.names.lease_key
 local pauses = lib.pauses.pauses
-local drop_lease, entry_of, is_too_large, object_named, object_of_key = lib.permits.drop_lease,
-  lib.permits.entry_of, lib.permits.is_too_large, lib.permits.object_named, lib.permits.object_of_key
-local leave_queue, order_of, read_request, request_of = lib.requests.leave_queue, lib.requests.order_of,
-  lib.requests.read_request, lib.requests.request_of
+local drop_lease, entry_of, lifecycle = lib.permits.drop_lease, lib.permits.entry_of, lib.permits.lifecycle
+local leave_queue, order_of, read_request = lib.requests.leave_queue, lib.requests.order_of,
+  lib.requests.read_request
 local next_epoch, recall, remember = lib.retries.next_epoch, lib.retries.recall, lib.retries.remember
 local shares = lib.shares.shares
 local slots = lib.slots.slots
-local lifecycle = {}
 do
   local BATCH = 500
   function lifecycle.drop_leases(object)
@@ -2635,44 +2692,6 @@ do
       end
     end
   end
-  local function eject(object, holder)
-    local request = request_of(object, holder)
-    if guest_of(holder) then
-      set(object, 'shared', '1') -- it may have waited for the object's creation
-    end
-    if request and object.is_new and #request.items > 1 then
-      leave_queue(object, holder)
-      wake(request.id, 'look')
-      return true
-    end
-    for _, item in ipairs(request and request.items or {}) do
-      if object.cap and item.id ~= object.id and may_go_on() then
-        set(object, 'several', '1')
-        object_named(item.id) -- under a lower cap, the request may have to give up its turn there
-      elseif item.id == object.id and is_too_large(object, item.permits) then
-        for _, other in ipairs(request.items) do
-          leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
-        end
-        record(object, 'ejected', holder, '', text(item.permits), '')
-        wake(request.id, 'look')
-        return true
-      end
-    end
-    return not request
-  end
-  local function eject_all(object)
-    local kept, holders = 0, {}
-    repeat
-      for _, holder in ipairs(holders) do
-        if not may_go_on() then
-          return
-        end
-        kept = kept + (eject(object, holder) and 0 or 1)
-      end
-      holders = object.waiters > 0 and (object.permits > 0 or object.is_new)
-        and members(object.queue, kept, BATCH) or {}
-    until #holders == 0
-  end
   function lifecycle.read_spec()
     return {
       labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
@@ -2711,7 +2730,7 @@ do
     end
     object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
     object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
-    eject_all(object)
+    object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
   end
   lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap', 'conflict'}
   lifecycle.update = lifecycle.write_spec
@@ -2721,12 +2740,6 @@ do
     record(object, 'created', '', '', spec.permits, 'by ' .. spec.owner)
   end
 end
-local function object_for(use)
-  local object = object_of_key()
-  keys.follow(object, use, lifecycle)
-  return object
-end
-lib.permit_lifecycle = {lifecycle=lifecycle, object_for=object_for}
 end
 do
 local HISTORY_LENGTH, announce_at = lib.journal.HISTORY_LENGTH, lib.journal.announce_at
@@ -2835,8 +2848,8 @@ local announce, record = lib.journal.announce, lib.journal.record
 local USES = lib.keys.USES
 local membership = lib.membership.membership
 local is_parked, request_key, wake_key = lib.names.is_parked, lib.names.request_key, lib.names.wake_key
-local object_for = lib.permit_lifecycle.object_for
-local conclude, return_lease = lib.permits.conclude, lib.permits.return_lease
+local conclude, object_for, return_lease = lib.permits.conclude, lib.permits.object_for,
+  lib.permits.return_lease
 local forget_waiter = lib.requests.forget_waiter
 local recall, remember = lib.retries.recall, lib.retries.remember
 local release_shortcut = lib.shortcuts.release_shortcut
@@ -2899,8 +2912,7 @@ local announce = lib.journal.announce
 local USES = lib.keys.USES
 local moment_after, set_expiry = lib.leases.moment_after, lib.leases.set_expiry
 local membership = lib.membership.membership
-local object_for = lib.permit_lifecycle.object_for
-local STARTED, conclude = lib.permits.STARTED, lib.permits.conclude
+local STARTED, conclude, object_for = lib.permits.STARTED, lib.permits.conclude, lib.permits.object_for
 local confirm = lib.requests.confirm
 local function renew_alone(lease, member, ttl, moment)
   local object, holder = lease.object, lease.holder
@@ -2949,7 +2961,7 @@ operation('permit_renew', FREES, function()
     return {'renewed', -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
   local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4])
-  if is_plain and object.expiry_before > NOW then -- a confirmation: nothing has become free, and no end is earlier
+  if is_plain and object.expiry_before > NOW and not object.has_new_spec then
     conclude(object)
     announce(object)
     return reply
@@ -2999,7 +3011,7 @@ local holds = lib.holds.holds
 local USES = lib.keys.USES
 local moment_after = lib.leases.moment_after
 local membership = lib.membership.membership
-local object_for = lib.permit_lifecycle.object_for
+local object_for = lib.permits.object_for
 local function keep(object, holder, lease, seen)
   if lease then
     membership.prolong(lease, moment_after(lease.ttl))
@@ -3054,8 +3066,7 @@ local append_listeners, listening = lib.listeners.append_listeners, lib.listener
 local membership = lib.membership.membership
 local lease_key = lib.names.lease_key
 local pauses = lib.pauses.pauses
-local object_for = lib.permit_lifecycle.object_for
-local in_use = lib.permits.in_use
+local in_use, object_for = lib.permits.in_use, lib.permits.object_for
 local followers_of, request_of = lib.requests.followers_of, lib.requests.request_of
 local shares = lib.shares.shares
 local NAMESPACES = 100
@@ -3133,7 +3144,11 @@ operation('permit_read', FREES, function()
   if not object.epoch then
     return {'absent', -1}
   end
+  local opened = #OBJECTS
   local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the queue
+  if #OBJECTS > opened then
+    finish() -- they have left the queues of further objects
+  end
   local fields = read_fields(object.meta)
   local reply = {
     'read', until_moment(next_moment(object)), text(NOW), in_use(object),
@@ -3650,17 +3665,16 @@ local first_item, is_of_predecessor, keep_all, lease_of = lib.holding.first_item
 local holds = lib.holds.holds
 local announce, record = lib.journal.announce, lib.journal.record
 local key_lists = lib.key_lists.key_lists
-local MAKES, keys = lib.keys.MAKES, lib.keys.keys
+local MAKES = lib.keys.MAKES
 local add_lease, describe_lease, grant, moment_for = lib.leases.add_lease, lib.leases.describe_lease,
   lib.leases.grant, lib.leases.moment_for
 local member_name = lib.member_lists.member_name
-local is_parked, lease_key, namespace_of, request_key = lib.names.is_parked, lib.names.lease_key,
-  lib.names.namespace_of, lib.names.request_key
-local lifecycle = lib.permit_lifecycle.lifecycle
+local id_of, is_parked, lease_key, namespace_of, request_key = lib.names.id_of, lib.names.is_parked,
+  lib.names.lease_key, lib.names.namespace_of, lib.names.request_key
 local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named =
   lib.permits.STARTED, lib.permits.check_count, lib.permits.conclude, lib.permits.entry_of, lib.permits.fits,
   lib.permits.head_of, lib.permits.in_use, lib.permits.is_too_large, lib.permits.object_named
-local object_of_key, return_lease = lib.permits.object_of_key, lib.permits.return_lease
+local lifecycle, return_lease = lib.permits.lifecycle, lib.permits.return_lease
 local stands_in = lib.places.stands_in
 local note_pod = lib.pod_notes.note_pod
 local forget_waiter, leave_queue, read_request, wake_followers = lib.requests.forget_waiter,
@@ -3670,13 +3684,8 @@ local acquire_shortcut = lib.shortcuts.acquire_shortcut
 local serve = lib.turns.serve
 local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to stop
 local function open_items(asked)
-  for i, item in ipairs(asked.items) do
-    if OBJECTS[item.id] then
-      error('KONDUCTOR ' .. item.id .. ' is named twice')
-    end
-    item.object = i == 1 and object_of_key() or object_named(item.id)
-    keys.follow(item.object, MAKES, lifecycle)
-    item.id = item.object.id
+  for _, item in ipairs(asked.items) do
+    item.object = object_named(item.id, MAKES)
   end
 end
 local function read_pairs(asked)
@@ -3691,12 +3700,20 @@ local function read_pairs(asked)
     end
   end
   check_count(#asked.items)
+  local is_named = {}
+  for _, item in ipairs(asked.items) do
+    if is_named[item.id] then
+      error('KONDUCTOR ' .. item.id .. ' is named twice')
+    end
+    is_named[item.id] = true
+  end
 end
 local function read_arguments()
   local asked = {
     id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
     priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
-    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], items = {{permits = whole(9, 'permits', 1)}}, client = '', work = '',
+    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '',
+    items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
   }
   read_pairs(asked)
   asked.member = member_name(asked.pod, asked.uid, asked.node, asked.client)
@@ -4076,7 +4093,7 @@ local entry_of, object_named = lib.permits.entry_of, lib.permits.object_named
 local stands_in, sticking_point = lib.places.stands_in, lib.places.sticking_point
 local read_request = lib.requests.read_request
 local function is_outdated(object)
-  return object.keyed ~= (object.parent and call('HGET', object.parent, 'keyed') or false)
+  return object.has_new_spec or object.keyed ~= (object.parent and call('HGET', object.parent, 'keyed') or false)
 end
 local function look_of(object, holder)
   if not object.ranks then
@@ -4162,8 +4179,7 @@ local record = lib.journal.record
 local keys = lib.keys.keys
 local index_key = lib.names.index_key
 local is_foreign, is_successor = lib.ownership.is_foreign, lib.ownership.is_successor
-local lifecycle = lib.permit_lifecycle.lifecycle
-local object_of_key = lib.permits.object_of_key
+local lifecycle, object_of_key = lib.permits.lifecycle, lib.permits.object_of_key
 local function changes_kind(object, spec)
   return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
 end
@@ -4242,7 +4258,7 @@ local finish = lib.finish.finish
 local announce, broadcast, record = lib.journal.announce, lib.journal.broadcast, lib.journal.record
 local keys = lib.keys.keys
 local may_delete = lib.ownership.may_delete
-local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
+local lifecycle, object_for = lib.permits.lifecycle, lib.permits.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
 local function delete(object, request, owner)
   if not lifecycle.dismiss_queue(object, 'deleted') then
@@ -4290,7 +4306,7 @@ do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local broadcast, record = lib.journal.broadcast, lib.journal.record
 local keys = lib.keys.keys
-local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
+local lifecycle, object_for = lib.permits.lifecycle, lib.permits.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
 operation('permit_reset', FREES, function()
   local request, detail = ARGV[1], ARGV[2]
@@ -4316,16 +4332,15 @@ end)
 end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
-local MAKES, keys = lib.keys.MAKES, lib.keys.keys
+local MAKES = lib.keys.MAKES
 local moment_after = lib.leases.moment_after
+local id_of, split_id = lib.names.id_of, lib.names.split_id
 local pauses = lib.pauses.pauses
-local lifecycle = lib.permit_lifecycle.lifecycle
-local object_of_key = lib.permits.object_of_key
+local object_for = lib.permits.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
 operation('permit_pause', GROWS, function()
   local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
-  local object = object_of_key()
-  keys.follow(object, object.parent and MAKES, lifecycle)
+  local object = object_for(split_id(id_of(KEY)) and MAKES)
   if object.epoch and not recall(object, request) then
     remember(object, request, 'paused')
     pauses.begin(object, end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4])
@@ -4338,7 +4353,7 @@ do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local keys = lib.keys.keys
 local pauses = lib.pauses.pauses
-local object_for = lib.permit_lifecycle.object_for
+local object_for = lib.permits.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
 operation('permit_resume', FREES, function()
   local request, object = ARGV[1], object_for()
@@ -4372,8 +4387,7 @@ local MEMBER, MEMBERS_LIMIT, member_name = lib.member_lists.MEMBER, lib.member_l
   lib.member_lists.member_name
 local lease_key = lib.names.lease_key
 local pauses = lib.pauses.pauses
-local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
-local in_use = lib.permits.in_use
+local in_use, lifecycle, object_for = lib.permits.in_use, lib.permits.lifecycle, lib.permits.object_for
 local leave_queue = lib.requests.leave_queue
 local restore = lib.restore.restore
 local recall = lib.retries.recall
@@ -4529,7 +4543,7 @@ local broadcast, record = lib.journal.broadcast, lib.journal.record
 local USES = lib.keys.USES
 local end_waits = lib.listeners.end_waits
 local lease_to_run, stop_running = lib.once.lease_to_run, lib.once.stop_running
-local lifecycle, object_for = lib.permit_lifecycle.lifecycle, lib.permit_lifecycle.object_for
+local lifecycle, object_for = lib.permits.lifecycle, lib.permits.object_for
 local memory_key, recall, remember = lib.retries.memory_key, lib.retries.recall, lib.retries.remember
 local function repeated(object, holder, token)
   local t = call('HMGET', object.meta, 'executor', 'sealed')
@@ -4580,7 +4594,7 @@ local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local record = lib.journal.record
 local USES = lib.keys.USES
 local lease_to_run, stop_running = lib.once.lease_to_run, lib.once.stop_running
-local object_for = lib.permit_lifecycle.object_for
+local object_for = lib.permits.object_for
 local recall, remember = lib.retries.recall, lib.retries.remember
 local function decide(object, request, holder, token, reason)
   if recall(object, request) then
@@ -4613,7 +4627,7 @@ local finish = lib.finish.finish
 local note_awaited = lib.journal.note_awaited
 local MAKES = lib.keys.MAKES
 local keep_listener = lib.listeners.keep_listener
-local object_for = lib.permit_lifecycle.object_for
+local object_for = lib.permits.object_for
 operation('once_wait', GROWS, function()
   local object = object_for(MAKES)
   local is_new = not object.done and keep_listener(object.meta, ARGV[1])

@@ -1,0 +1,53 @@
+-- Waiters that must ask again after a change of their object's spec.
+
+--@import journal: record, set, wake
+--@import names: guest_of
+--@import permits: entry_of, is_too_large, object_named
+--@import requests: leave_queue, request_of
+--@export eject_all
+
+local BATCH = 500
+
+-- Lets a queued request ask again if it exceeds a lowered limit: it gets the reason. So does one for several objects,
+-- of which a new one was missing: it returns to its place in all of their queues. True if the request left.
+local function eject(object, holder)
+  local request = request_of(object, holder)
+  if guest_of(holder) then
+    set(object, 'shared', '1') -- it may have waited for the object's creation
+  end
+  if request and object.is_new and #request.items > 1 then
+    leave_queue(object, holder)
+    wake(request.id, 'look')
+    return true
+  end
+  for _, item in ipairs(request and request.items or {}) do
+    if object.cap and item.id ~= object.id and may_go_on() then
+      set(object, 'several', '1')
+      object_named(item.id) -- under a lower cap, the request may have to give up its turn there
+    elseif item.id == object.id and is_too_large(object, item.permits) then
+      for _, other in ipairs(request.items) do
+        leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
+      end
+      record(object, 'ejected', holder, '', text(item.permits), '')
+      wake(request.id, 'look')
+      return true
+    end
+  end
+  return not request
+end
+
+-- Ejects all requests that must ask again. Beyond the steps of a call, they do so at their heartbeat.
+local function eject_all(object)
+  local kept, holders = 0, {}
+  object.has_new_spec = false
+  repeat
+    for _, holder in ipairs(holders) do
+      if not may_go_on() then
+        return
+      end
+      kept = kept + (eject(object, holder) and 0 or 1)
+    end
+    holders = object.waiters > 0 and (object.permits > 0 or object.is_new)
+      and members(object.queue, kept, BATCH) or {}
+  until #holders == 0
+end
