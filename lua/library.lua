@@ -27,6 +27,7 @@
 --@include lib/limits
 --@include lib/permits
 --@include lib/leases
+--@include lib/acquires
 --@include lib/membership
 --@include lib/holds
 --@include lib/newest

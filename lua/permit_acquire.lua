@@ -2,6 +2,8 @@
 -- place, confirms a grant made while it waited, or repeats the reply. A parked request is always queued first.
 -- Of the options, `client` tells members in one pod or on one host apart; `work` and `time` are those of lib/conflicts;
 -- with `hold`, the leases outlast the pod: see lib/holds. `installation` is that of lib/pod_notes.
+-- `ended` has the clients that give way to this one, one on each line. A request for a `block` never shrinks a lease
+-- that its client holds.
 -- KEY: object
 -- ARGV: request holder mode priority ttl pod uid node permits (object permits)* (option value)*
 -- REPLY: code next_change_ms object position waiting in_use permits (token expires_in_ms)*, or for a waiter now_ms
@@ -9,6 +11,7 @@
 -- REPLY: with a cap, that is -1 for other replies; the permits that the holder's namespace uses and the cap follow
 -- REPLY: a request that is superseded has all of these, and then the winner
 -- REPLY: one for a paused object has an empty winner, and then the pause as it is stored
+-- REPLY: `held` has, after next_change_ms, only the other clients: ask again with those that have `ended`
 -- REPLY: a grant ends with the slots of each object, if any has some
 -- REPLY: a grant has a next_change_ms if its holder may be asked to stop: the time between its looks for that
 -- REPLY: expires_in_ms is -1 for a lease without an end, and -2 for a start, which ends by itself
@@ -38,6 +41,7 @@
 --@import turns: serve
 
 local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to stop
+local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
 
 -- Opens the objects of a request, and creates the keys among them.
 local function open_items(asked)
@@ -52,7 +56,7 @@ local function read_pairs(asked)
     local name = ARGV[i - 1]
     if name == 'time' or name == 'hold' then
       asked[name] = whole(i, name, 0)
-    elseif name == 'client' or name == 'work' or name == 'installation' then
+    elseif TEXT_OPTIONS[name] then
       asked[name] = ARGV[i]
     else
       asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
@@ -407,6 +411,8 @@ operation('permit_acquire', GROWS, function()
   finish()
   if code == GRANTED then
     return granted(asked, object)
+  elseif code == HELD then
+    return {code, -1, asked.predecessors}
   end
   local rank = code == QUEUED and call('ZRANK', object.queue, entry_of(object, asked)) or 0
   next_change = next_change or look_again(object, rank)

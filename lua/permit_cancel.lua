@@ -1,6 +1,7 @@
 -- Cancels a request: it leaves every queue at once and returns a grant made in the same moment. Its followers wait on.
+-- With a member, it also leaves the leases that it has joined.
 -- KEY: object
--- ARGV: request holder reason object*
+-- ARGV: request holder reason object* ("member" member)?
 -- REPLY: code next_change_ms
 -- GUARANTEE: afterwards the request holds nothing and never will, even if its acquire is still on its way.
 
@@ -8,16 +9,23 @@
 --@import finish: finish
 --@import journal: record
 --@import key_lists: key_lists
+--@import membership: membership
 --@import names: lease_key, request_key, wake_key
 --@import permits: check_count, entry_of, object_named, object_of_key, return_lease
 --@import requests: leave_queue
 
-local function withdraw(object, request, caller, reason)
+local function withdraw(object, request, caller, reason, member)
   local holder = entry_of(object, {id = request, holder = caller})
   local held = call('ZSCORE', object.leases, holder)
   if held and call('HGET', lease_key(object, holder), 'request') == request then
     return_lease(object, holder)
     record(object, 'returned', caller, '', '', reason)
+  elseif held and member then
+    local lease = membership.read(object, holder)
+    membership.note_left(object, holder, member)
+    if lease and not membership.leave(lease, member) then
+      record(object, 'returned', caller, '', '', reason)
+    end
   end
   if call('HGET', object.waiting, holder) == request then
     leave_queue(object, holder)
@@ -30,14 +38,16 @@ end
 
 operation('permit_cancel', FREES, function()
   local request, holder, reason = ARGV[1], ARGV[2], ARGV[3]
-  check_count(#ARGV - 2)
+  local member = #ARGV > 4 and ARGV[#ARGV - 1] == 'member' and ARGV[#ARGV]
+  local last = member and #ARGV - 2 or #ARGV
+  check_count(last - 2)
   object_of_key()
-  for i = 4, #ARGV do
+  for i = 4, last do
     object_named(ARGV[i])
   end
   pass_place(request)
   for _, object in ipairs(OBJECTS) do
-    withdraw(object, request, holder, reason)
+    withdraw(object, request, holder, reason, member)
     key_lists.unwant(object, request)
   end
   call('UNLINK', request_key(request), wake_key(request))

@@ -12,7 +12,8 @@
 --@import journal: record, set, wake
 --@import keys: keys
 --@import leases: add_lease, moment_after, set_permits
---@import member_lists: MEMBER, MEMBERS_LIMIT, member_name
+--@import member_lists: MEMBER, MEMBERS_LIMIT, client_of, member_name
+--@import membership: membership
 --@import names: lease_key
 --@import pauses: pauses
 --@import permits: in_use, lifecycle, object_for
@@ -43,8 +44,11 @@ end
 
 -- True if the holder, or one of its members, released the lease while the object was missing; that left a tombstone.
 local function was_released(object, lease, member)
-  local tombstone = 'released/' .. lease.holder .. (member and '\n' .. member or '')
-  return (tonumber(recall(object, tombstone) or '') or 0) >= lease.since
+  if not member then
+    return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= lease.since
+  end
+  return membership.left_at(object, lease.holder, member) >= lease.since
+    or membership.left_at(object, lease.holder, client_of(member)) >= lease.since
 end
 
 -- True if a lease is still in use. A shared one gets the list of its members that are `left`.
@@ -54,7 +58,7 @@ local function is_in_use(object, lease)
   elseif lease.members == '' and not lease.hold then
     return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
   end
-  lease.left = {}
+  lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, '', '', '', '' -- a shared lease names no pod
   for member in string.gmatch(lease.members, '[^\n]+') do
     if #lease.left == MEMBERS_LIMIT then
       break

@@ -34,9 +34,10 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots'))
+      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots', 'listed'))
     t[5], t[6] = t[12] or t[5], t[13] or t[6]
-    t[11] = t[11] and table.concat(membership.list(lease_key(object, rows[i])), '\n')
+    local lease = (t[11] or t[15]) and membership.read(object, rows[i])
+    t[11] = lease and table.concat(membership.list(lease), '\n')
     append(reply, {rows[i], rows[i + 1]})
     t[12] = t[14]
     for field = 1, 12 do

@@ -12,11 +12,13 @@
 
 -- Returns whether the lease lives on, and whether the pod was a member.
 local function remove_pod(lease, uid)
-  if lease.member then
+  if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
     return not has_ended, has_ended
+  elseif uid == '' then
+    return true, false
   end
-  return membership.leave(lease, function(name) return uid ~= '' and string.match(name, '^%S*') == uid end)
+  return membership.leave_pod(lease, uid)
 end
 
 operation('permit_reclaim', FREES, function()

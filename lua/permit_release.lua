@@ -1,12 +1,15 @@
 -- Releases a holder's permits and grants them to the next waiters. With a member, only if no other member is left.
+-- With the scope `client`, all acquires of that member's client leave.
 -- KEY: object
--- ARGV: request holder token event detail member?
--- REPLY: code next_change_ms
+-- ARGV: request holder token event detail member? scope?
+-- REPLY: code next_change_ms client?
+-- REPLY: if the member's client has left and the lease stays, `client` is one that keeps it, or `adopted`
 -- GUARANTEE: frees before any other write; a retry gets the first reply; never frees twice.
 
 --@import finish: finish
 --@import journal: announce, record
 --@import keys: USES
+--@import member_lists: client_of
 --@import membership: membership
 --@import names: is_parked, request_key, wake_key
 --@import permits: conclude, object_for, return_lease
@@ -14,24 +17,21 @@
 --@import retries: recall, remember
 --@import shortcuts: release_shortcut
 
--- Lets a member leave. Returns true if the lease lives on without it.
-local function leave(lease, member)
-  if lease.member then
-    return member ~= lease.member and not lease.claimed
-  end
-  return (membership.leave(lease, function(name) return name == member end))
-end
-
 -- Frees the holder's lease; with a token, only the lease that has it. Returns the code of the reply, or nil if there is
 -- no such lease.
 local function free(object, request, holder, token, event, detail, member)
-  local lease = membership.read(object, holder) or {token = '', member = member}
+  local lease = membership.read(object, holder) or {token = ''}
   if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
     return nil
-  elseif member and leave(lease, member) then
-    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
-  else
+  elseif not member or not lease.key or lease.claimed then
     return_lease(object, holder)
+  elseif membership.leave(lease, member, ARGV[7] == 'client') then
+    membership.note_left(object, holder, member)
+    if membership.has_client(lease, member) then
+      remember(object, request, RELEASED)
+      return RELEASED -- the history has clients, not each of their acquires
+    end
+    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
   end
   if lease.claimed and not call('ZSCORE', object.queue, holder) then
     forget_waiter(object, holder)
@@ -52,8 +52,22 @@ local function explain(object, request, holder, member)
     and not call('ZSCORE', object.leases, holder)
   local code = expired and EXPIRED or object.epoch and NOT_HELD or ABSENT
   remember(object, request, code)
-  remember(object, 'released/' .. holder .. (member and '\n' .. member or ''), text(NOW))
+  if member then
+    membership.note_left(object, holder, ARGV[7] == 'client' and client_of(member) or member)
+  else
+    remember(object, 'released/' .. holder, text(NOW))
+  end
   return code
+end
+
+-- Returns the client that keeps a lease which the client of a member has left, or nil.
+local function kept_by(object, holder, token, member)
+  local lease = membership.read(object, holder)
+  if not lease or lease.token ~= token or membership.has_client(lease, member) then
+    return nil
+  end
+  local client = membership.any_client(lease)
+  return client and lease.adopted and 'adopted' or client
 end
 
 operation('permit_release', FREES, function()
@@ -65,13 +79,14 @@ operation('permit_release', FREES, function()
   -- A retry must not free a lease that the holder got since.
   local code = recall(object, request) or free(object, request, holder, token, event, detail, ARGV[6])
     or explain(object, request, holder, ARGV[6])
+  local other = code == RELEASED and ARGV[6] and kept_by(object, holder, token, ARGV[6]) or nil
   if object.waiters > 0 then
     finish()
-    return {code, object.moment and until_moment(object.moment) or -1}
+    return {code, object.moment and until_moment(object.moment) or -1, other}
   end
   conclude(object)
   if object.changed then
     announce(object)
   end
-  return {code, -1}
+  return {code, -1, other}
 end, release_shortcut)

@@ -10,6 +10,7 @@
 --@import journal: announce
 --@import keys: USES
 --@import leases: moment_after, set_expiry
+--@import member_lists: client_of
 --@import membership: membership
 --@import permits: STARTED, conclude, object_for
 --@import requests: confirm
@@ -23,13 +24,19 @@ local function renew_alone(lease, member, ttl, moment)
   end
   if lease.claimed then
     confirm(object, holder, lease.request)
-    if member and member ~= lease.member then -- functions of earlier releases grant without the client
+    if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
       call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
     end
   end
   if lease.uid then
     keep_spare(object, holder, moment)
   end
+end
+
+-- True unless the lease is full, or the member is an acquire that has left it.
+local function may_join(lease, member)
+  local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
+  return not has_left and not membership.is_crowded(lease, member)
 end
 
 local function renew(object, holder, token, asked, member)
@@ -39,12 +46,15 @@ local function renew(object, holder, token, asked, member)
   end
   local lease = membership.read(object, holder)
   if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
-    or member and membership.is_crowded(lease, member) then
+    or member and member ~= lease.only_member and not may_join(lease, member) then
     return {LOST, -1, lease and lease.token or '', 0, 0}
   end
   local ttl = asked < 0 and lease.ttl or asked
   local moment = moment_after(ttl)
-  if lease.member and (lease.claimed or not member or member == lease.member) then
+  if not member and token ~= '' and not lease.adopted and not lease.claimed then
+    membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
+  end
+  if lease.only_member and (lease.claimed or not member or member == lease.only_member) then
     renew_alone(lease, member, ttl, moment)
   elseif member then
     membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not

@@ -43,6 +43,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.identity import Kind
 from konductor_core.values.interruptions import reraise_interruption
+from konductor_core.values.members import MEMBERS_LIMIT, Sharing
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
@@ -54,9 +55,11 @@ __all__ = [
     "Released",
     "Reply",
     "acquire",
+    "leave_call",
     "refusal",
     "release",
     "release_call",
+    "release_others",
     "released",
     "reliable_until",
     "renew",
@@ -82,6 +85,9 @@ NO_MESSAGE: Final = "look"
 LONGEST_NUMBER: Final = 20
 """Digits of the numbers in a message."""
 
+ADOPTED: Final = "adopted"
+"""In place of the client that keeps a lease: a process that is no member renews it by its token."""
+
 STARTED: Final = -2
 """In place of the time to a lease's end: the request counts as a start in the window of a semaphore."""
 
@@ -105,13 +111,13 @@ class Hold:
     not been answered yet. Until a renewal succeeds, such a hold `is_claim`. `pending_until` is the deadline that an
     unanswered renewal may have given the lease, and `failure` the error of the last one.
 
-    It is renewed and released for one `member`, or with None for all. One that `may_be_replaced` is of a mutex with
-    `onConflict: Replace`.
+    It is renewed and released for one `member`, or with None for all; `sharing` is that of its request. One that
+    `may_be_replaced` is of a mutex with `onConflict: Replace`.
     """
 
     __slots__ = (
         *("confirmation", "deadline", "holder", "is_start", "keys", "permits", "process", "reason", "token"),
-        *("failure", "is_claim", "may_be_replaced", "member", "pending_until", "slots", "ttl_ms"),
+        *("failure", "is_claim", "may_be_replaced", "member", "pending_until", "sharing", "slots", "ttl_ms"),
     )
 
     def __init__(self, keys: ObjectKeys, holder: str, permits: int, token: int, left_ms: int, *, since: float) -> None:
@@ -130,6 +136,7 @@ class Hold:
         self.is_claim, self.pending_until = False, -math.inf
         self.confirmation: Any = None
         self.member: str | None = None
+        self.sharing: Sharing | None = None
         self.may_be_replaced = False
         self.slots: tuple[str, ...] = ()
 
@@ -164,6 +171,8 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
     result: list[Hold] | Reply | Unavailable
     try:
         answer = yield request.call(mode, seconds)
+        if answer.reply[0] == Code.HELD:
+            answer = yield from _resume(request, mode, seconds, answer)
     except Unavailable as error:
         result = error
     else:
@@ -177,9 +186,17 @@ def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[Hold]
     """Send the request once. Return the holds if it was granted, else the reply or the error."""
     try:
         answer = yield request.call(mode, seconds)
+        if answer.reply[0] == Code.HELD:
+            answer = yield from _resume(request, mode, seconds, answer)
     except Unavailable as error:
         return error
     return _read(request, mode, answer)
+
+
+def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) -> Flow[Answer]:
+    """Send the request again, with the other clients of its holder that have ended."""
+    request.succeed(answer.reply[2])
+    return cast("Answer", (yield request.call(mode, seconds)))
 
 
 def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[Hold] | Reply:
@@ -210,7 +227,8 @@ def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
         for each, permits, token, left_ms in zip(request.objects, request.permits, grants, grants, strict=True)
     ]
     for hold in holds:
-        hold.member, hold.may_be_replaced = request.member, answer.reply[1] > 0 and hold.keys.kind is Kind.MUTEX
+        hold.member, hold.sharing = request.member, request.sharing
+        hold.may_be_replaced = answer.reply[1] > 0 and hold.keys.kind is Kind.MUTEX
     if len(answer.reply) > end:
         for hold, slots in zip(holds, answer.reply[end:], strict=True):
             hold.slots = tuple(slots.split())
@@ -230,6 +248,7 @@ def _wait(request: AcquireRequest, mode: str, result: Reply | Unavailable, deadl
             deadline.check(now)
             claim = yield from _claim(request, result, message, now)
             if claim:
+                claim.sharing = request.sharing
                 return [claim]
         held = yield from _send(request, mode, deadline.call_timeout(now))
         if isinstance(held, list):
@@ -375,6 +394,8 @@ class Released(StrEnum):
     RELEASED = "released"
     COUNTED = "counted"
     """The semaphore has a window: nothing is held, and starts stay counted."""
+    LEFT = "left"
+    """The caller has left the lease, and another client or pod keeps it under the same holder."""
     EXPIRED = "expired"
     NOT_HELD = "not-held"
 
@@ -403,6 +424,34 @@ def release_call(
     """
     arguments = (new_request_id(), holder, "" if token is None else token, event, detail)
     return Call(RELEASE, keys.meta, (*arguments, member) if member else arguments, BEHIND_SENTINELS, seconds)
+
+
+def leave_call(hold: Hold, seconds: float, *, whole_client: bool) -> Call:
+    """Return the call by which the member of a hold leaves its lease, or with `whole_client` all of its client."""
+    arguments: tuple[str | int, ...] = (new_request_id(), hold.holder, hold.token, "released", "")
+    if hold.member:
+        # A member without the ID of an acquire is its whole client anyway, and each argument takes time.
+        arguments += (hold.member, "client") if whole_client and "/" in hold.member else (hold.member,)
+    return Call(RELEASE, hold.keys.meta, arguments, BEHIND_SENTINELS, seconds)
+
+
+def release_others(hold: Hold, other: str, seconds: float) -> Flow[Released]:
+    """Remove the clients that keep a released lease, as long as they give way. Return the outcome of the release.
+
+    `other` is the client that the reply to the release has named.
+    """
+    if hold.sharing is None:
+        return Released.RELEASED  # a pod has released all that is its own
+    for _ in range(MEMBERS_LIMIT):
+        if not hold.sharing.gives_way(other):
+            break
+        member = None if other == ADOPTED else other
+        answer = yield release_call(hold.keys, hold.holder, hold.token, seconds=seconds, member=member)
+        if len(answer.reply) == 2:
+            return Released.RELEASED
+        other = answer.reply[2]
+    hold.sharing.warn_kept(hold.keys.id, hold.holder)
+    return Released.LEFT
 
 
 def call_after(sent: object, call: Call) -> Flow[Answer]:

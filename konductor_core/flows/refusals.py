@@ -113,7 +113,7 @@ def _of_members(request: AcquireRequest, reply: Reply) -> KonductorError:
         )
     if reply.code == Code.CROWDED:
         return Denied(
-            f"holder {holder} has {MEMBERS_LIMIT} members at {name}, which is the limit",
+            f"holder {holder} has {MEMBERS_LIMIT} pods and clients at {name}, which is the limit",
             hint="run fewer pods or processes under one holder at a time",
         )
     return LeaseLost(

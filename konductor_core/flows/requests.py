@@ -12,7 +12,7 @@ from konductor_core.flows.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage import keys
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import JobStamp, member_name
+from konductor_core.values.members import JobStamp, Sharing, member_name
 from konductor_core.values.process import Owner, new_request_id
 
 if TYPE_CHECKING:
@@ -33,8 +33,9 @@ OWN_TTL_OR_ENDLESS: Final = -2
 class AcquireRequest:
     """One request for permits of one or more objects of a namespace, all or nothing.
 
-    `claims` says that the caller may begin with a claim, because a thread or task next to it will confirm it. The
-    `client` tells members in one pod or on one host apart. With `is_hold`, the leases outlast their members.
+    `claims` says that the caller may begin with a claim, because a thread or task next to it will confirm it. With a
+    `client`, it is a member of its own; without one it acts for its pod or host. `sharing` says which other clients of
+    its holder give way to it. With `is_hold`, the leases outlast their members.
     """
 
     __slots__ = (
@@ -42,6 +43,7 @@ class AcquireRequest:
         "_tail",
         "began",
         "claims",
+        "client",
         "head",
         "holder",
         "is_hold",
@@ -51,6 +53,7 @@ class AcquireRequest:
         "objects",
         "permits",
         "request",
+        "sharing",
     )
 
     def __init__(
@@ -68,6 +71,7 @@ class AcquireRequest:
         client: str = "",
         job: JobStamp = JobStamp(),  # noqa: B008 - immutable
         is_hold: bool = False,
+        sharing: Sharing | None = None,
     ) -> None:
         self.objects = objects
         self.permits = permits
@@ -75,7 +79,7 @@ class AcquireRequest:
         self.claims = self.is_waiting = False
         self.member, self.is_hold = member_name(owner, client), is_hold
         self.request = request or new_request_id()
-        self.began = began
+        self.began, self.client, self.sharing = began, client, sharing
         self.key = objects[0].meta
         self.head = (self.request, holder)
         own = OWN_TTL_OR_ENDLESS if endless else OWN_TTL
@@ -108,13 +112,24 @@ class AcquireRequest:
         """Return the keys of the object that a reply names."""
         return next(each for each in self.objects if each.id == name)
 
+    def keep_permits(self) -> None:
+        """Let the request make no lease smaller that its client holds: other blocks rely on those permits."""
+        if self.client:
+            self._tail += ("block", 1)
+
+    def succeed(self, clients: str) -> None:
+        """Note which of the clients that hold under the same name, one on each line, give way to this request."""
+        ended = [client for client in clients.split("\n") if self.sharing and self.sharing.gives_way(client)]
+        self._tail += ("ended", "\n".join(ended))
+
     def call(self, mode: str, seconds: float = math.inf) -> Call:
         """Return the call that queues, sends a heartbeat, or confirms a grant. `mode` is try, wait or must-exist."""
         return Call(ACQUIRE, self.key, (*self.head, mode, *self._tail), REPORTED, seconds)
 
     def cancel(self, reason: str) -> Call:
         """Return the call that leaves every queue and releases what was granted."""
-        return Call(CANCEL, self.key, (*self.head, reason, *self._others), seconds=CLEANUP_TIMEOUT)
+        member = ("member", self.member) if self.client else ()
+        return Call(CANCEL, self.key, (*self.head, reason, *self._others, *member), seconds=CLEANUP_TIMEOUT)
 
     def undo(self, error: BaseException) -> Call | None:
         """Return the call that cancels the request after an exception, unless Redis has refused the request."""

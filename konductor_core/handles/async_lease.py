@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import aclosing, suppress
 from functools import wraps
@@ -14,7 +15,7 @@ from konductor_core.drivers.tasks.runtime import AsyncFlag, check_callback, fini
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows import conflicts, leases, permits
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
-from konductor_core.handles.blocks import Blocks, is_last_block, note_block
+from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.holding import Holding, Limited
 from konductor_core.values.clock import boottime
 
@@ -35,7 +36,6 @@ __all__ = [
     "check_callback",
     "confirms_itself",
     "even_if_interrupted",
-    "is_for_block",
     "serve_until_lost",
 ]
 
@@ -82,11 +82,6 @@ def even_if_interrupted(
     return run
 
 
-def is_for_block() -> bool:
-    """Return False: no cancellation comes between an acquire and its block."""
-    return False
-
-
 def confirms_itself(*, renewing: bool) -> bool:
     """Return whether a lease confirms its own grant, so that the caller can begin before that."""
     del renewing  # a task can do it in any case
@@ -115,9 +110,7 @@ class AsyncLease(Holding):
         at_once: bool = False,
         early: float = 0.0,
         on_lost: Callable[[AsyncLease], object] | None = None,
-        scoped: bool = False,
     ) -> None:
-        del scoped  # see `is_for_block`
         self._driver = driver
         self._hold = hold
         self._on_lost = on_lost
@@ -187,15 +180,30 @@ class AsyncLease(Holding):
 
     @even_if_interrupted
     async def release(self) -> Released:
-        """Stop renewing and release the lease, also if this is cancelled. Doing it twice does no harm."""
+        """Stop renewing and release the lease, also if this is cancelled. Doing it twice does no harm.
+
+        Under a named holder, this ends all acquires of its client. Returns `left` if another client keeps the lease.
+        """
+        return await self._release(whole_client=True)
+
+    async def _release(self, *, whole_client: bool) -> Released:
         hold = self._hold
         self._give_up()
-        call = permits.release_call(hold.keys, hold.holder, hold.token, seconds=self.limit, member=hold.member)
+        call = permits.leave_call(hold, self.limit, whole_client=whole_client)
         if sent := hold.take_confirmation():
             answer = await self._driver.run(permits.call_after(sent, call))
         else:
             answer = await self._driver.call(call)
-        return self._noted(permits.released(answer))
+        outcome = self._noted(permits.released(answer))
+        if len(answer.reply) > 2:
+            return await self._driver.run(permits.release_others(hold, answer.reply[2], self.limit))
+        return outcome
+
+    async def _end_block(self) -> None:
+        """End a block of the library itself, unless that has been done: a signal's exception can skip `__exit__`."""
+        if not self._is_given_up:
+            with suppress(KonductorError):  # the TTL frees the permits
+                await self.__aexit__(*sys.exc_info())
 
     def _give_up(self) -> None:
         """Stop renewing in the background."""
@@ -269,19 +277,14 @@ class AsyncLease(Holding):
 
     async def __aenter__(self) -> Self:
         self._released_early = False
-        note_block(self._hold)
         return self
 
     @even_if_interrupted
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        is_last = is_last_block(self._hold)
         if self._released_early or not self.is_ours:
             return
-        if not is_last and not self._hold.reason:
-            self._give_up()
-            return
         try:
-            lost = (await self.release()).was_lost
+            lost = (await self._release(whole_client=False)).was_lost
             self._released_early = False
         except Unavailable:
             if kind is None:
@@ -375,7 +378,7 @@ def acquiring(function: Callable[P, Coroutine[Any, Any, H]]) -> Callable[P, Acqu
 class AsyncGuarded:
     """A context manager whose blocks each hold a lease."""
 
-    def _lease_for_block(self) -> Acquiring[AsyncLease]:
+    async def _lease_for_block(self) -> AsyncLease:
         raise NotImplementedError
 
     @property
@@ -384,12 +387,12 @@ class AsyncGuarded:
         return blocks or self.__dict__.setdefault("_open_blocks", Blocks())
 
     async def __aenter__(self) -> AsyncLease:
-        return self._blocks.enter(await self._lease_for_block().__aenter__())
+        return self._blocks.enter(await self._lease_for_block(), sys._getframe().f_back)  # noqa: SLF001 - documented
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        lease = self._blocks.ending()
+        lease = self._blocks.ending(sys._getframe().f_back)  # noqa: SLF001 - documented
         try:
             if lease:
                 await lease.__aexit__(kind, error, trace)
@@ -402,13 +405,13 @@ class AsyncGuarded:
 class AsyncGuard(AsyncGuarded):
     """Holds a renewed lease during an `async with` block, or during each call of a decorated `async def`.
 
-    Tasks may share it, and blocks may be nested. Each block has its own lease, unless a holder is named: then the
-    last block to end releases it.
+    Tasks may share it, and blocks may be nested. Each block has its own lease, or under a named holder its own
+    share of one.
     """
 
-    def __init__(self, take: Callable[..., Acquiring[AsyncLease]], acquire: Mapping[str, Any]) -> None:
+    def __init__(self, take: Callable[[Mapping[str, Any]], Awaitable[AsyncLease]], acquire: Mapping[str, Any]) -> None:
         self._take = take
-        self._acquire = {"renew": True, **acquire}
+        self._acquire = acquire
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
         """Hold a lease while the coroutine runs, or an async generator from its first value to its end.
@@ -420,7 +423,7 @@ class AsyncGuard(AsyncGuarded):
 
         @wraps(function)
         async def generate(*args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[Any, Any]:
-            async with self._take(**self._acquire), aclosing(body(*args, **kwargs)) as values:
+            async with await self._take(self._acquire), aclosing(body(*args, **kwargs)) as values:
                 with suppress(StopAsyncIteration):
                     value = await anext(values)
                     while True:
@@ -433,7 +436,7 @@ class AsyncGuard(AsyncGuarded):
 
         @wraps(function)
         async def call(*args: P.args, **kwargs: P.kwargs) -> Any:  # noqa: ANN401 - what the function returns
-            async with self._take(**self._acquire):
+            async with await self._take(self._acquire):
                 return await body(*args, **kwargs)
 
         if any(map(inspect.isasyncgenfunction, forms)):
@@ -443,8 +446,8 @@ class AsyncGuard(AsyncGuarded):
         name = getattr(function, "__qualname__", repr(function))
         raise TypeError(f"{name} is not async: use `async def`, or the guard of a Konductor")
 
-    def _lease_for_block(self) -> Acquiring[AsyncLease]:
-        return self._take(**self._acquire)
+    async def _lease_for_block(self) -> AsyncLease:
+        return await self._take(self._acquire)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return AsyncGuard, (self._take, self._acquire)

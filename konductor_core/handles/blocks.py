@@ -1,79 +1,56 @@
-"""Which lease the end of a `with` block releases.
+"""Which lease the end of a `with` block releases, where several blocks have entered one handle or guard.
 
-`__exit__` is not told which block ends. The thread or task does not tell it either: a generator's block may end in
-another one than it began in, as the dependencies of FastAPI do. The frame that runs the block stays the same.
+Python does not tell `__exit__` which block ends, and a generator's block may end in another thread or task than it
+began in. The block is known if the caller of `__exit__` is the `with` statement, the `ExitStack` or the context manager
+that has called `__enter__`. Otherwise its lease is released late.
 """
 
 from __future__ import annotations
 
-import inspect
-import opcode
-import os
-import sys
 import threading
-from typing import TYPE_CHECKING, Final, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final, Generic, NamedTuple, TypeVar
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from types import CodeType
+    from types import FrameType
 
-    from konductor_core.flows.permits import Hold
-
-__all__ = ["Blocks", "is_for_block", "is_last_block", "note_block"]
+__all__ = ["Blocks"]
 
 H = TypeVar("H")
-_Frame: TypeAlias = "tuple[int, CodeType]"
-"""Not the frame itself: that would keep its variables alive, and with them a generator that was abandoned."""
 
-_GENERATOR: Final = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
-_SCHEDULERS: Final = ("anyio.", "asyncio.", "concurrent.futures.", "threading", "trio.")
-"""Modules whose frames run the code of many blocks."""
-_HANDLES: Final = "konductor_core.handles._sync"
-_WITH: Final = bytes(
-    opcode.opmap[name] for name in (("BEFORE_WITH",) if "BEFORE_WITH" in opcode.opmap else ("COPY", "LOAD_SPECIAL"))
+_METHODS_OF_MANAGERS: Final = frozenset(
+    {"__enter__", "__exit__", "__aenter__", "__aexit__", "enter_context", "enter_async_context"}
 )
-"""The instructions with which a `with` statement begins."""
 
 
-def is_for_block() -> bool:
-    """Return whether the lease that is being acquired goes to a `with` statement, a guard, `lead` or a once's `run`.
+class _Caller(NamedTuple):
+    """What calls `__enter__` or `__exit__`: another context manager, or else an instruction in a `line` of a frame.
 
-    These refer to the lease for as long as they need it. If nothing refers to it, an exception has therefore come
-    between the acquire and the block. A program that acquires a lease by itself may drop it, and still rely on it.
+    The frame itself is not kept, because that would keep its variables alive.
     """
-    frame = sys._getframe(1)  # noqa: SLF001 - documented
-    while frame.f_back and frame.f_globals.get("__package__") == _HANDLES:
-        if frame.f_code.co_name in {"_lease_for_block", "lead", "run"}:
-            return True
-        frame = frame.f_back
-    if frame.f_globals.get("__name__") == "konductor_core.handles.lease":  # a guard
-        return True
-    next_instructions = frame.f_code.co_code[frame.f_lasti + 2 : frame.f_lasti + 42 : 2]
-    return next_instructions.lstrip(b"\0").startswith(_WITH)  # the zeros are inline caches
 
+    manager: object = None
+    line: tuple[object, ...] = ()
+    instruction: int = 0
 
-def _callers() -> Iterator[_Frame]:
-    """Yield the callers, the nearest first, up to a generator or the start of a thread or task."""
-    frame = inspect.currentframe()
-    while frame and (frame := frame.f_back):
-        module = frame.f_globals.get("__name__", "")
-        if module.startswith(_SCHEDULERS):
-            return
-        if module != "contextlib" and not module.startswith("konductor_core.handles."):
-            yield id(frame), frame.f_code
-            if frame.f_code.co_flags & _GENERATOR:
-                return
+    @classmethod
+    def of(cls, frame: FrameType | None) -> _Caller:
+        """Return the caller that runs in a frame."""
+        if frame is None:
+            return cls()
+        code = frame.f_code
+        if code.co_name in _METHODS_OF_MANAGERS and code.co_argcount:
+            return cls(manager=frame.f_locals.get(code.co_varnames[0]))
+        return cls(line=(id(frame), code, frame.f_lineno), instruction=frame.f_lasti)
 
 
 class Blocks(Generic[H]):
-    """The leases of a guard's open blocks.
+    """The leases of the open blocks of one handle or guard.
 
-    An end that has no frame in common with a block may be that of any open one. Their leases are released when each of
-    those blocks has ended.
+    An unknown end may be that of any open block. Their leases are released when each of those blocks has ended.
     """
 
     def __init__(self) -> None:
-        self._open: dict[H, frozenset[_Frame]] = {}
+        self._open: dict[H, _Caller] = {}
         self._doubted: set[H] = set()
         self._unknown_ends = 0
         self._lock = threading.RLock()
@@ -81,20 +58,24 @@ class Blocks(Generic[H]):
     def __reduce__(self) -> tuple[type, tuple[()]]:
         return Blocks, ()  # a copy has no open blocks
 
-    def enter(self, lease: H) -> H:
-        """Note the lease of a new block, and return it."""
-        self._open[lease] = frozenset(_callers())
+    def enter(self, lease: H, frame: FrameType | None) -> H:
+        """Note the lease of a block that a frame begins, and return it."""
+        self._open[lease] = _Caller.of(frame)
         return lease
 
-    def ending(self) -> H | None:
-        """Return the lease of the block that the caller ends, or None if no frame tells."""
+    def ending(self, frame: FrameType | None) -> H | None:
+        """Return the lease of the block that a frame ends, or None if that is not certain."""
         blocks = self._open.copy()
         if len(blocks) == 1:
             return next(iter(blocks))
-        for frame in _callers():
-            for lease in reversed(blocks):
-                if frame in blocks[lease]:
-                    return lease
+        caller = _Caller.of(frame)
+        if caller.manager is not None:
+            own = [lease for lease, began in blocks.items() if began.manager is caller.manager]
+            return own[0] if len(own) == 1 else None
+        for lease, began in reversed(blocks.items()):
+            # A worker thread or an event loop makes all of its calls by the same instruction. A `with` never does.
+            if began.line == caller.line and began.instruction != caller.instruction:
+                return lease
         return None
 
     def end(self, lease: H | None) -> list[H]:
@@ -114,26 +95,3 @@ class Blocks(Generic[H]):
                 return []
             self._doubted, self._unknown_ends = set(), 0
             return [each for each in doubted if self._open.pop(each, None) is not None]
-
-
-_SHARED: Final[dict[tuple[object, ...], set[object]]] = {}
-"""The open blocks of each grant. Requests of one client under a named holder are one member of the same grant."""
-
-
-def _grant(hold: Hold) -> tuple[object, ...]:
-    return os.getpid(), hold.keys.meta, hold.holder, hold.token, hold.member
-
-
-def note_block(hold: Hold) -> None:
-    """Note that a block relies on a hold's grant."""
-    _SHARED.setdefault(_grant(hold), set()).add(hold)
-
-
-def is_last_block(hold: Hold) -> bool:
-    """Note the end of a hold's block. Return False if another block of this process relies on the same grant."""
-    grant = _grant(hold)
-    others = _SHARED.get(grant, set())
-    others.discard(hold)
-    if not others:
-        _SHARED.pop(grant, None)
-    return not others

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from konductor_core import flows
 from konductor_core.errors import Denied, InvalidInput, quoted
+from konductor_core.settings import callers
 from konductor_core.settings.redis_url import parse_redis_url
+from konductor_core.settings.sharing import SharingPolicy, acquire_name
 from konductor_core.values import process
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
@@ -33,8 +35,8 @@ class Caller(NamedTuple):
     `holder` is the holder given to the client, or None. `base` is the default without a suffix. All processes of a host
     have the same `base` if it is `shared`. `home` is the namespace of the pod, where known.
 
-    Under a holder with a name, each `client` is a member of its own. Without one, the caller acts for its pod or host.
-    With `is_hold`, its leases outlast the pod.
+    Under a holder with a name, each acquire of a `client` is a member of its own, and `sharing` says how it treats
+    other clients. Without the two, the caller acts for its pod or host. With `is_hold`, its leases outlast the pod.
     """
 
     base: str
@@ -45,6 +47,7 @@ class Caller(NamedTuple):
     client: str = ""
     job: JobStamp = JobStamp()
     is_hold: bool = False
+    sharing: SharingPolicy | None = None
 
     @classmethod
     def of(cls, settings: Settings, holder: str | None) -> Caller:
@@ -54,7 +57,8 @@ class Caller(NamedTuple):
             os.environ, settings.redis_username or parse_redis_url(settings.redis_url).username
         )
         owner, job = process.owner(os.environ), JobStamp.parse(os.environ.get(JOB_STAMP))
-        return cls(settings.holder, given, owner, settings.holder_is_shared, home, process.random_suffix(), job)
+        client, sharing = process.random_suffix(), SharingPolicy(settings.holder_takeover, owner.uid)
+        return cls(settings.holder, given, owner, settings.holder_is_shared, home, client, job, sharing=sharing)
 
     @property
     def member(self) -> str | None:
@@ -71,8 +75,6 @@ class Caller(NamedTuple):
         """
         name = (self.holder or self.base) if holder is None else check_holder(holder)
         if holder is None and self.shared and not self.holder:
-            from konductor_core.settings import callers
-
             name = f"{self.base}/{callers.this()}"
         return holder_in(namespace, self.home, name)
 
@@ -82,8 +84,6 @@ class Caller(NamedTuple):
             return check_holder(arrival, "arrival id")
         own = self.holder or self.base
         if self.shared and not self.holder:
-            from konductor_core.settings import callers
-
             own = f"{self.base}/{callers.thread_or_task()}"
         return process.arrival_id(os.environ, own)
 
@@ -146,7 +146,8 @@ class Caller(NamedTuple):
             endless=force or bool(self.owner.uid),
             priority=check_priority(priority),
             owner=self.owner,
-            client=f"{self.client}.{os.getpid()}" if holder and self.client else "",
+            client=acquire_name(self.client, request) if holder and self.client else "",
+            sharing=self.sharing,
             job=self.job,
             is_hold=self.is_hold,
         )
@@ -200,4 +201,5 @@ def _unpickle(*values: Any) -> Caller:  # noqa: ANN401 - the fields of a caller
     if caller.owner == here:
         return caller
     base, home = process.base_holder(os.environ), process.pod_namespace(os.environ, USER_PREFIX + caller.home)
-    return caller._replace(owner=here, base=base, shared=process.is_shared(os.environ), home=home)
+    sharing = caller.sharing and caller.sharing._replace(pod_uid=here.uid)
+    return caller._replace(owner=here, base=base, shared=process.is_shared(os.environ), home=home, sharing=sharing)

@@ -6,10 +6,9 @@ import asyncio
 import inspect
 import sys
 import threading
-import weakref
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
 from contextlib import suppress
-from functools import partial, wraps
+from functools import wraps
 from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
 
@@ -18,7 +17,7 @@ from konductor_core.drivers.threads.runtime import Flag, check_callback, spawn
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows import conflicts, leases, permits
 from konductor_core.flows.waiting import CLEANUP_TIMEOUT
-from konductor_core.handles.blocks import Blocks, is_for_block, is_last_block, note_block
+from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.holding import Holding, Limited
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import tolerate
@@ -37,7 +36,6 @@ __all__ = [
     "check_callback",
     "confirms_itself",
     "even_if_interrupted",
-    "is_for_block",
     "serve_until_lost",
 ]
 
@@ -96,14 +94,12 @@ class Lease(Holding):
         at_once: bool = False,
         early: float = 0.0,
         on_lost: Callable[[Lease], object] | None = None,
-        scoped: bool = False,
     ) -> None:
         self._driver = driver
         driver.has_held = True
         self._hold = hold
         self._on_lost = on_lost
         self._early = early
-        self._is_scoped = scoped
         self._lock = threading.RLock()  # a signal handler may renew during a renewal
         self._renewing = renewing
         if renewing:
@@ -124,7 +120,7 @@ class Lease(Holding):
         new = threading.Event(), Flag()
         event, stop = rivalry = self.__dict__.setdefault("_rivalry", new)
         if rivalry is new and self._may_be_superseded:
-            spawn(partial(_await_winner, weakref.ref(self), self._driver, self._hold, event, stop))
+            spawn(lambda: self._note_winner(self._driver.run(conflicts.await_winner(self._hold), stop=stop), event))
         return cast("threading.Event", event)
 
     @property
@@ -170,15 +166,30 @@ class Lease(Holding):
 
     @even_if_interrupted
     def release(self) -> Released:
-        """Stop renewing and release the lease, also if a signal interrupts this. Doing it twice does no harm."""
+        """Stop renewing and release the lease, also if a signal interrupts this. Doing it twice does no harm.
+
+        Under a named holder, this ends all acquires of its client. Returns `left` if another client keeps the lease.
+        """
+        return self._release(whole_client=True)
+
+    def _release(self, *, whole_client: bool) -> Released:
         hold = self._hold
         self._give_up()
-        call = permits.release_call(hold.keys, hold.holder, hold.token, seconds=self.limit, member=hold.member)
+        call = permits.leave_call(hold, self.limit, whole_client=whole_client)
         if sent := hold.take_confirmation():
             answer = self._driver.run(permits.call_after(sent, call))
         else:
             answer = self._driver.call(call)
-        return self._noted(permits.released(answer))
+        outcome = self._noted(permits.released(answer))
+        if len(answer.reply) > 2:
+            return self._driver.run(permits.release_others(hold, answer.reply[2], self.limit))
+        return outcome
+
+    def _end_block(self) -> None:
+        """End a block of the library itself, unless that has been done: a signal's exception can skip `__exit__`."""
+        if not self._is_given_up:
+            with suppress(KonductorError):  # the TTL frees the permits
+                self.__exit__(*sys.exc_info())
 
     def _give_up(self) -> None:
         """Stop renewing in the background."""
@@ -201,7 +212,7 @@ class Lease(Holding):
         if self._is_given_up or hold.reason or hold.is_start or sys.is_finalizing():
             return
         self._renewal = _Renewal(self, at_once=at_once)
-        if hold.ttl_ms or self._is_scoped:
+        if hold.ttl_ms:
             self._renewal.start()
 
     def _lose(self, reason: str, *, tell: bool = False) -> None:
@@ -227,19 +238,14 @@ class Lease(Holding):
 
     def __enter__(self) -> Self:
         self._released_early = False
-        note_block(self._hold)
         return self
 
     @even_if_interrupted
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        is_last = is_last_block(self._hold)
         if self._released_early or not self.is_ours:
             return
-        if not is_last and not self._hold.reason:
-            self._give_up()
-            return
         try:
-            lost = self.release().was_lost
+            lost = self._release(whole_client=False).was_lost
             self._released_early = False
         except Unavailable:
             if kind is None:
@@ -253,11 +259,11 @@ class _Renewal:
     """Watches the deadline of a lease, and starts a thread that renews it until it is told to stop.
 
     That thread starts shortly before the first renewal: most leases are released before that. The interpreter stops it
-    at exit. A lease for a block is referred to weakly, and released if nothing else refers to it: see `is_for_block`.
+    at exit.
     """
 
     def __init__(self, lease: Lease, *, at_once: bool) -> None:
-        self._lease: Callable[[], Lease | None] = weakref.ref(lease) if lease._is_scoped else lambda: lease  # noqa: SLF001
+        self._lease = lease
         self._driver, self._hold, self._at_once = lease._driver, lease._hold, at_once  # noqa: SLF001
         self._watchdog = leases.Watchdog(self._hold, lease._early)  # noqa: SLF001
         self._is_over = False
@@ -284,13 +290,9 @@ class _Renewal:
     def _check(self) -> float | None:
         if self._is_over:
             return None
-        lease, now = self._lease(), boottime()
-        if lease is None:
-            self.stop()
-            spawn(self._release)
-            return None
+        now = boottime()
         if (due := self._watchdog.check(now)) is None:
-            lease._expire()  # noqa: SLF001
+            self._lease._expire()  # noqa: SLF001
         elif self._needs_thread and now >= self._begin:
             self._needs_thread = not spawn(self._renew)
         return due
@@ -302,21 +304,8 @@ class _Renewal:
             reason = self._driver.run(leases.keep_renewed(self._hold, at_once=self._at_once), stop=self._stopped)
         finally:
             self.ended.set()
-            if reason and not self._stopped.is_set() and (lease := self._lease()):
-                lease._lose(reason, tell=True)  # noqa: SLF001
-
-    def _release(self) -> None:
-        if is_last_block(self._hold):
-            with suppress(KonductorError):  # the TTL ends it
-                Lease(self._driver, self._hold).release()
-
-
-def _await_winner(
-    lease: Callable[[], Lease | None], driver: Driver, hold: Hold, event: threading.Event, stop: Flag
-) -> None:
-    winner = driver.run(conflicts.await_winner(hold), stop=stop)
-    if held := lease():
-        held._note_winner(winner, event)  # noqa: SLF001 - our own
+            if reason and not self._stopped.is_set():
+                self._lease._lose(reason, tell=True)  # noqa: SLF001
 
 
 def serve_until_lost(serve: Callable[[Lease], T], lease: Lease) -> T | None:
@@ -345,7 +334,7 @@ class Guarded:
         lease = None
         try:
             lease = self._lease_for_block()
-            return self._blocks.enter(lease.__enter__())
+            return self._blocks.enter(lease.__enter__(), sys._getframe().f_back)  # noqa: SLF001 - documented
         except BaseException as error:
             if lease is not None:
                 self._leave(lease, type(error), error, None)
@@ -356,14 +345,14 @@ class Guarded:
     ) -> None:
         lease, is_known = None, False
         try:
-            lease, is_known = self._blocks.ending(), True
+            lease, is_known = self._blocks.ending(sys._getframe().f_back), True  # noqa: SLF001 - documented
             self._leave(lease, kind, error, trace)
         except KonductorError:
             raise
         except BaseException:  # a signal's exception; only the end of an unknown block must not be counted twice
             if lease is not None or not is_known:
                 with suppress(KonductorError):
-                    self._leave(lease or self._blocks.ending(), kind, error, trace)
+                    self._leave(lease or self._blocks.ending(sys._getframe().f_back), kind, error, trace)  # noqa: SLF001
             raise
 
     def _leave(self, lease: Lease | None, kind: type[BaseException] | None, *error: object) -> None:
@@ -379,13 +368,13 @@ class Guarded:
 class Guard(Guarded):
     """Holds a renewed lease during a `with` block, or during each call of a decorated function or generator.
 
-    Threads may share it, and blocks may be nested. Each block has its own lease, unless a holder is named: then the
-    last block to end releases it.
+    Threads may share it, and blocks may be nested. Each block has its own lease, or under a named holder its own
+    share of one.
     """
 
-    def __init__(self, take: Callable[..., Lease], acquire: Mapping[str, Any]) -> None:
+    def __init__(self, take: Callable[[Mapping[str, Any]], Lease], acquire: Mapping[str, Any]) -> None:
         self._take = take
-        self._acquire = {"renew": True, **acquire}
+        self._acquire = acquire
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
         """Hold a lease while the function runs, or a generator from its first value to its end.
@@ -399,28 +388,40 @@ class Guard(Guarded):
 
         @wraps(function)
         def generate(*args: P.args, **kwargs: P.kwargs) -> Generator[Any, Any, Any]:
-            with self._take(**self._acquire):
-                return (yield from body(*args, **kwargs))
+            lease = self._take(self._acquire)
+            try:
+                with lease:
+                    return (yield from body(*args, **kwargs))
+            finally:
+                lease._end_block()  # noqa: SLF001 - our own
 
         @wraps(function)
         def call(*args: P.args, **kwargs: P.kwargs) -> Any:  # noqa: ANN401 - what the function returns
-            with self._take(**self._acquire):
-                result = body(*args, **kwargs)
-                if isinstance(result, Awaitable | Generator | AsyncGenerator):
-                    getattr(result, "close", str)()
-                    raise TypeError(
-                        f"{_name(function)} returned a {type(result).__name__}, which would run without the lease: "
-                        "use the guard as a block where that runs"
-                    )
-                return result
+            lease = self._take(self._acquire)
+            try:
+                with lease:
+                    return _refuse_lazy(function, body(*args, **kwargs))
+            finally:
+                lease._end_block()  # noqa: SLF001 - our own
 
         return cast("Callable[P, T]", generate if any(map(inspect.isgeneratorfunction, forms)) else call)
 
     def _lease_for_block(self) -> Lease:
-        return self._take(**self._acquire)
+        return self._take(self._acquire)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Guard, (self._take, self._acquire)
+
+
+def _refuse_lazy(function: object, result: T) -> T:
+    """Return the result of a guarded function, unless that is work which has not run yet."""
+    if isinstance(result, Awaitable | Generator | AsyncGenerator):
+        getattr(result, "close", str)()
+        raise TypeError(
+            f"{_name(function)} returned a {type(result).__name__}, which would run without the lease: "
+            "use the guard as a block where that runs"
+        )
+    return result
 
 
 def _name(function: object) -> str:

@@ -89,6 +89,13 @@ def _switch(value: object, what: str) -> bool:
     raise InvalidInput(f"{what} {quoted(value)} is neither true nor false")
 
 
+def _truth(value: object, what: str) -> bool:
+    word = str(value).lower()
+    if word not in {"true", "false", "1", "0"}:
+        raise InvalidInput(f"{what} {quoted(value)} is neither true nor false")
+    return word in {"true", "1"}
+
+
 _OUTPUT: Final = _one_of("text", "wide", "json", "yaml", "name")
 _LEVEL: Final = _one_of("debug", "info", "warning", "error")
 
@@ -124,6 +131,7 @@ SOURCES: Final[dict[str, tuple[str, _Reader]]] = {
     "redis_url": ("KONDUCTOR_REDIS_URL", _url),
     "namespace": ("KONDUCTOR_NAMESPACE KONCLI_NAMESPACE", _namespace),
     "holder": ("KONDUCTOR_HOLDER KONDUCTOR_HOLDER_ID", _holder),
+    "holder_takeover": ("KONDUCTOR_HOLDER_TAKEOVER", _truth),
     "run": ("KONDUCTOR_RUN", _key),
     "context": ("KONDUCTOR_CONTEXT", _text),
     "redis_username": ("KONDUCTOR_REDIS_USERNAME", _text),
@@ -198,6 +206,7 @@ class Settings(NamedTuple):
     log_level: str = "warning"
     no_color: bool = False
     call_timeout_ms: int | None = None
+    holder_takeover: bool | None = None
 
     def __repr__(self) -> str:
         """Leave out the passwords: an error may show this text."""

@@ -74,7 +74,11 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
     o:lease:<holder>                      hash    a readable copy: token permits since ttl request pod uid node
                                                   client slots (claim); its native TTL is the same expiry. One that is
                                                   `shared` has, in place of the pod, `member <uid> <node> <client>
-                                                  <pod>` -> its own expiry; with `hold` it outlasts its members
+                                                  <pod>` -> its last expiry; with `hold` it outlasts its members;
+                                                  adopted: a process that is no member has renewed it by its token
+    o:acquires:<holder>                   zset    member -> expiry, if the lease is `listed`; TTL a day longer. The
+                                                  client of an acquire is `<id>.<process>.<container>/<acquire>`
+    o:clients:<holder>                    zset    client, expiry and member on three lines, in the order of that text
     o:spare:<holder>                      hash    that of a pod at its last renewal, for the grace period; ends: the
                                                   expiry, prolonged: it has had such a period; TTL a day longer
     o:queue                               zset    waiting holder -> priority and place in one number; in serving order

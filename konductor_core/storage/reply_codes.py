@@ -18,6 +18,7 @@ class Code(StrEnum):
     CANCELLED = "cancelled"
     PROBING = "probing"
     DUPLICATE = "duplicate"
+    HELD = "held"
     CROWDED = "crowded"
     SUPERSEDED = "superseded"
     FIXED = "fixed"

@@ -2,28 +2,38 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 if TYPE_CHECKING:
     from konductor_core.values.process import Owner
 
-__all__ = ["JOB_STAMP", "MEMBERS_LIMIT", "JobStamp", "member_name", "split_member"]
+__all__ = ["JOB_STAMP", "MEMBERS_LIMIT", "JobStamp", "Sharing", "member_name", "split_member"]
 
 MEMBERS_LIMIT: Final = 1_000
-"""The most members of one lease. `lua/lib/member_lists.lua` has the same."""
+"""The most pods and clients of one lease. `lua/lib/member_lists.lua` has the same."""
 
 JOB_STAMP: Final = "KONDUCTOR_JOB_STAMP"
 """The variable in which the pod of a Job has its `JobStamp`."""
 
 
 def member_name(owner: Owner, client: str = "") -> str:
-    """Return the name under which Redis lists a member: a pod, or one client in a pod or on a host."""
+    """Return the name under which Redis lists a member: a pod, or one acquire of a client in a pod or on a host."""
     return f"{owner.uid} {owner.node} {client} {owner.pod}"
 
 
 def split_member(name: str) -> dict[str, str]:
     """Return the `uid`, `node`, `client` and `pod` in the name of a member."""
     return dict(zip(("uid", "node", "client", "pod"), name.split(" ", 3), strict=False))
+
+
+class Sharing(Protocol):
+    """How a client treats the other clients of its holder."""
+
+    def gives_way(self, client: str) -> bool:
+        """Return whether another client, by its name in Redis, loses its share of a lease to this one."""
+
+    def warn_kept(self, ref: str, holder: str) -> None:
+        """Report that a lease stays after its release."""
 
 
 class JobStamp(NamedTuple):

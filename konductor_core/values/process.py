@@ -18,6 +18,8 @@ INSTALLATION: Final = "KONDUCTOR_INSTALLATION"
 """The variable with which the webhook marks the pods of its cluster."""
 MOUNTINFO: Final = "/proc/self/mountinfo"
 _POD_MOUNT: Final = re.compile(r"/pods/([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})(?:/|$)")
+_TERMINATION_LOG: Final = r"/pods/[0-9a-f-]{36}/containers/([-a-z0-9]+)/([0-9a-f]+) /dev/termination-log "
+"""The mount of a file that the kubelet makes anew for each start of a container."""
 _KUBELET_FILES: Final = {"/etc/hosts", "/dev/termination-log"}
 
 
@@ -146,6 +148,12 @@ def _mounted_pod_uid(mountinfo: str) -> str:
         if len(fields) > 4 and fields[4] in _KUBELET_FILES and (match := _POD_MOUNT.search(fields[3])):
             return match[1]
     return ""
+
+
+def container_start() -> str:
+    """Return the name of this process's container and the ID of its start, as `app:3f1c2f9e`; outside pods nothing."""
+    match = re.search(_TERMINATION_LOG, read(MOUNTINFO))
+    return f"{match[1]}:{match[2]}" if match else ""
 
 
 def read(path: str) -> str:

@@ -3,7 +3,7 @@
 --@import guests: pod_fields
 --@import journal: note_awaited, record, wake
 --@import key_lists: key_lists
---@import member_lists: MEMBER, is_crowded
+--@import member_lists: MEMBER, MEMBERS_LIMIT
 --@import names: is_parked, lease_key, request_key, sequence_key, wake_key
 --@import permits: entry_of, object_named, terms_of
 --@import places: enter_queue, is_placed, places_for, stands_in
@@ -169,8 +169,8 @@ local function follow(ask, leader, object)
   if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
     take_place(ask, object, leader.id)
     return nil
-  elseif is_crowded(key, ask.id, function(follower) return not read_request(follower.name) end) then
-    return CROWDED
+  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. ask.id) then
+    return PROBING -- it asks again until its holder has the lease
   end
   ask.seq, ask.since, ask.aged = leader.seq, leader.since, leader.aged
   keep_request(ask)

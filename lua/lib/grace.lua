@@ -4,7 +4,7 @@
 
 --@import member_lists: read_whole
 --@import names: lease_key, pulse_key, spare_key
---@export keep_spare, prolong_for_grace, prolong_spare, read_pulse, write_pulse
+--@export LONGEST_OUTAGE, keep_spare, prolong_for_grace, prolong_spare, read_pulse, write_pulse
 
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
 local GRACE_PERIOD = 30000

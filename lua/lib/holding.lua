@@ -1,9 +1,11 @@
 -- Requests of a holder that already has a lease: they keep the lease and its token, and join it as members.
 
+--@import acquires: acquires
 --@import contenders: has_contender
 --@import guests: is_uninvited, pod_fields
 --@import journal: record, wake
 --@import leases: moment_for, set_expiry, set_permits, ttl_for
+--@import member_lists: client_of
 --@import membership: membership
 --@import names: alive_key, is_parked, request_key
 --@import newest: newest
@@ -48,18 +50,43 @@ local function is_of_predecessor(ask, lease)
     and call('PTTL', alive_key(lease.uid)) > 0
 end
 
--- True if the request would be the only member of the lease. It replaces an earlier pod of its name, and a pod that was
--- not scheduled yet.
-local function is_alone(ask, lease)
-  local is_successor = lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
-  return lease.member and (lease.member == ask.member or is_successor
-    or lease.claimed and (lease.request == ask.id or is_parked(lease.request)))
+-- True if a request takes the place of the lease's only client: of an earlier pod of its name, of a pod that was not
+-- scheduled yet, or of a client that the request knows to have `ended`.
+local function is_successor(ask, lease)
+  if not lease.only_client then
+    return false
+  end
+  return lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
+    or lease.claimed and (lease.request == ask.id or is_parked(lease.request))
+    or ask.ended and not lease.adopted
+    and string.find('\n' .. ask.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
+end
+
+-- Returns the other clients that hold the leases of a request alone, one on each line. Only the client that asks can
+-- tell whether they have ended. Returns nil if it has told that, or if there are none.
+local function predecessors_of(ask)
+  local client, names = client_of(ask.member), {}
+  if ask.ended or client == ask.member then
+    return nil
+  end
+  for _, item in ipairs(ask.items) do
+    local lease = item.lease
+    if lease.only_client and lease.only_client ~= client and not lease.claimed and not is_successor(ask, lease) then
+      names[#names + 1] = lease.only_client
+    end
+  end
+  return names[1] and table.concat(names, '\n')
+end
+
+-- True if a request may make its lease smaller. A client decides that for its own acquires, but not by a block.
+local function may_shrink(ask, lease)
+  return is_successor(ask, lease) or lease.only_client == client_of(ask.member) and not ask.block
 end
 
 -- Returns by how many permits a request changes its lease. Other members may need what it does not.
 local function growth(ask, item)
   local more = item.permits - item.lease.permits
-  local is_covered = more < 0 and not is_alone(ask, item.lease) and (ask.hold or not is_fixed(item.object))
+  local is_covered = more < 0 and not may_shrink(ask, item.lease) and (ask.hold or not is_fixed(item.object))
   return is_covered and 0 or more
 end
 
@@ -85,11 +112,18 @@ end
 -- Makes a request the only member of its lease.
 local function take_over(ask, lease, moment)
   set_expiry(lease.object, lease.holder, moment)
-  if ask.uid ~= '' then -- this may be a later pod of the same name; the lease must not end with the earlier one
+  if lease.listed then
+    acquires.clear(lease)
+    call('HDEL', lease.key, 'listed')
+  end
+  if ask.uid ~= '' or lease.only_member ~= ask.member then -- the lease must not end with an earlier pod
     local pod, uid = pod_fields(ask.holder)
-    call('HSET', lease.key, pod, ask.pod, uid, ask.uid, 'node', ask.node)
-  elseif lease.member ~= ask.member then
     call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
+    for field, value in pairs({[pod] = ask.pod, [uid] = ask.uid, node = ask.node}) do
+      if value ~= '' then
+        call('HSET', lease.key, field, value)
+      end
+    end
   end
   if ask.client ~= (lease.client or '') then
     call('HSET', lease.key, 'client', ask.client)
@@ -113,19 +147,23 @@ local function keep_one(ask, item)
   end
   if more ~= 0 then
     set_permits(object, lease.holder, item.permits, lease.permits)
-    call('HSET', lease.key, 'permits', text(item.permits))
+    membership.set(lease, 'permits', text(item.permits))
     record(object, 'resized', ask.holder, lease.token, text(item.permits), '')
   end
-  if is_alone(ask, lease) then
+  if lease.only_member == ask.member or is_successor(ask, lease) then
     take_over(ask, lease, moment_for(ask, object))
   elseif membership.renew(lease, ask.member, moment_for(ask, object)) then
     record(object, 'joined', ask.holder, lease.token, '', ask.pod)
   end
-  call('HSET', lease.key, 'ttl', text(lease.ttl))
+  membership.set(lease, 'ttl', text(lease.ttl))
 end
 
 -- Continues all leases or none: each is checked before the first is changed.
 local function keep_all(ask)
+  ask.predecessors = predecessors_of(ask)
+  if ask.predecessors then
+    return HELD
+  end
   for _, item in ipairs(ask.items) do
     local code = objection(ask, item)
     if code then

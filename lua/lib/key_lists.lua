@@ -1,7 +1,7 @@
 -- The lists that a keyed object has of its keys. They end with its last key. At the limit, idle keys make room.
 
 --@import journal: drop_past, set
---@import names: meta_of, waiters_key
+--@import names: acquire_keys, meta_of, waiters_key
 --@export key_lists
 
 local KEYS_LIMIT = 10000
@@ -224,6 +224,7 @@ function key_lists.end_endless(object)
       for _, holder in ipairs(holders) do
         call('ZADD', meta .. ':leases', text(NOW), holder)
         call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
+        call('UNLINK', acquire_keys(meta, holder))
       end
       for _, part in ipairs(#holders == 0 and PARTS or {}) do
         call('PEXPIRE', meta .. part, WAITER_TTL)

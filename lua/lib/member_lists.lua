@@ -1,7 +1,7 @@
 -- Lists of members: those that share a lease, and those that wait behind one request. They are fields of that lease's
 -- or request's hash, so that they end with it, whichever release ends it.
 
---@export MEMBER, MEMBERS_LIMIT, is_crowded, member_name, read_members, read_whole
+--@export MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members, read_whole
 
 local MEMBER = 'member ' -- the beginning of such a field
 local MEMBERS_LIMIT = 1000
@@ -12,6 +12,12 @@ local FIELDS_PER_STEP = 20
 local function member_name(pod, uid, node, client)
   pod = pod and string.byte(pod) ~= 47 and pod or ''
   return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
+end
+
+-- Returns the name of a member's client: the member's own, without the slash and the ID of its acquire.
+local function client_of(member)
+  local before, after = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
+  return before and before .. after or member
 end
 
 -- Returns all fields and values of a lease or request. Fails if it is something much larger.
@@ -35,14 +41,14 @@ local function read_members(key)
   return list
 end
 
--- True if a hash has no room for a member, even without those for which `has_ended` is true. These are removed.
-local function is_crowded(key, name, has_ended)
+-- True if a hash has no room for a member. `remove_if_ended` is called for each member of a full one.
+local function is_crowded(key, name, remove_if_ended)
   if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
     return false
   end
   local count = 0
   for _, member in ipairs(read_members(key)) do
-    count = count + (has_ended(member) and 1 - call('HDEL', key, member.field) or 1)
+    count = count + (remove_if_ended(member) and 0 or 1)
   end
   return count >= MEMBERS_LIMIT
 end

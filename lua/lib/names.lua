@@ -1,8 +1,8 @@
 -- Names of keys. All of a namespace share a hash tag, so they are on the server that the routing key leads to.
 
---@export alive_key, awaited_key, dirty_key, guest_of, guests_key, holds_key, id_of, index_key, is_parked, lease_key
---@export meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key, split_id, waiters_key
---@export wake_key
+--@export acquire_keys, alive_key, awaited_key, dirty_key, guest_of, guests_key, holds_key, id_of, index_key, is_parked
+--@export lease_key, meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key, split_id
+--@export waiters_key, wake_key
 
 -- All objects of the namespace.
 local function index_key()
@@ -84,6 +84,11 @@ end
 
 local function lease_key(object, holder)
   return object.meta .. ':lease:' .. holder
+end
+
+-- The acquires of a lease: by their ends, and by their clients.
+local function acquire_keys(meta, holder)
+  return meta .. ':acquires:' .. holder, meta .. ':clients:' .. holder
 end
 
 local function spare_key(object, holder)

@@ -3,7 +3,7 @@
 --@import journal: record, save, wake
 --@import key_lists: key_lists
 --@import keys: keys
---@import names: lease_key
+--@import names: acquire_keys, lease_key
 --@import pauses: pauses
 --@import permits: drop_lease, entry_of, lifecycle
 --@import requests: leave_queue, order_of, read_request
@@ -55,7 +55,9 @@ do
   local function for_endless(object, command, ...)
     local holders = members_between(object.leases, '+inf', '+inf', BATCH)
     for _, holder in ipairs(#holders < BATCH and holders or {}) do
-      call(command, lease_key(object, holder), ...)
+      for _, key in ipairs({lease_key(object, holder), acquire_keys(object.meta, holder)}) do
+        call(command, key, ...)
+      end
     end
     return #holders < BATCH
   end

@@ -5,7 +5,7 @@
 --@import key_lists: key_lists
 --@import keys: MENTIONS, keys
 --@import limits: limits
---@import names: id_of, lease_key, meta_of, spare_key
+--@import names: acquire_keys, id_of, lease_key, meta_of, spare_key
 --@import retries: forget, remember
 --@import shares: shares
 --@import slots: slots
@@ -83,7 +83,7 @@ local function drop_lease(object, holder)
   if call('ZREM', object.leases, holder) == 0 then
     return false
   end
-  call('UNLINK', lease_key(object, holder), spare_key(object, holder))
+  call('UNLINK', lease_key(object, holder), spare_key(object, holder), acquire_keys(object.meta, holder))
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true

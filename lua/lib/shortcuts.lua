@@ -12,7 +12,7 @@ local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
 
 -- The options of a request that leave it a common one.
-local HARMLESS = {client = true, installation = true, time = true, work = true}
+local HARMLESS = {block = true, client = true, installation = true, time = true, work = true}
 
 -- Returns the client that the options of a request name, or '', and the installation; nil if there are other objects
 -- or options.
@@ -96,8 +96,8 @@ local function release_shortcut(meta, args)
   end
   NOW, NOW_US = read_clock()
   local twin = meta .. ':lease:' .. holder
-  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client')
-  if calm <= NOW or not t[1] or t[2] or t[3] or (token ~= t[1] and token ~= '')
+  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
+  if calm <= NOW or not t[1] or t[2] or t[3] or t[8] or (token ~= t[1] and token ~= '')
     or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
     or call('ZREM', meta .. ':leases', holder) == 0 then
     return nil

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from konductor_core import AsyncKonductor
+from tests.support.servers import until
 
 pytestmark = pytest.mark.connections
 
@@ -123,3 +124,71 @@ def test_blocks_of_a_named_holder_share_a_lease_until_the_last_has_ended(k, any_
     assert holders(k) == set()
     asyncio.run(in_asyncio())
     assert holders(k) == set()
+
+
+class Session:
+    def __init__(self, guard):
+        self.stack = contextlib.ExitStack()
+        self.lease = self.stack.enter_context(guard)
+
+
+def test_of_two_exit_stacks_each_releases_its_own_lease(k):
+    slots = k.semaphore("two")
+    old, new = Session(slots), Session(slots)
+    old.stack.close()
+    assert holders(k) == {new.lease.holder}
+    new.stack.close()
+    assert holders(k) == set()
+
+
+def moved_stacks(slots):
+    sessions = [Session(slots), Session(slots)]
+    return [session.stack.pop_all().close for session in sessions]
+
+
+def pushed(slots):
+    stacks = [contextlib.ExitStack(), contextlib.ExitStack()]
+    for stack in stacks:
+        slots.__enter__()
+        stack.push(slots)
+    return [stack.close for stack in stacks]
+
+
+def one_dispatcher(slots):
+    def call(function, *arguments):
+        return function(*arguments)
+
+    call(slots.__enter__), call(slots.__enter__)
+    return [lambda: call(slots.__exit__, None, None, None)] * 2
+
+
+@pytest.mark.parametrize("begin", [moved_stacks, pushed, one_dispatcher])
+def test_a_block_that_is_not_known_is_released_with_the_last(k, begin):
+    end_first, end_second = begin(k.semaphore("two"))
+    end_first()
+    assert len(holders(k)) == 2
+    end_second()
+    assert holders(k) == set()
+
+
+def test_a_block_does_not_end_one_that_was_entered_inside_it(k):
+    slots = k.semaphore("two")
+    with slots:
+        inner = slots.__enter__()
+    assert holders(k) == {inner.holder}
+
+
+@pytest.mark.parametrize(
+    "enter",
+    [
+        lambda slots: slots.__enter__(),
+        lambda slots: slots.guard().__enter__(),
+        lambda slots: contextlib.ExitStack().enter_context(slots.acquire(renew=True)),
+    ],
+)
+def test_a_lease_that_was_entered_is_renewed_although_nothing_refers_to_it(k, enter):
+    k.semaphore("two").define(permits=2, ttl="1s")
+    enter(k.semaphore("two"))
+    gc.collect()
+    until(lambda: k.semaphore("two").status().counters["renewals"] > 0, "it is renewed")
+    assert len(holders(k)) == 1

@@ -84,6 +84,10 @@ def several(k, _):
         pass
 
 
+def values():
+    yield 1
+
+
 def lock_and_release(k, _):
     lease = k.mutex("free").lock(renew=True)
     lease.release()
@@ -94,6 +98,7 @@ CALLS = {
         call.__name__: call for call in (block, block_after_a_wait, renewed_lease_in_a_block, several, lock_and_release)
     },
     "decorator": lambda k, _: k.mutex("free").guard()(str)(),
+    "generator": lambda k, _: list(k.mutex("free").guard()(values)()),
     "lead": lambda k, _: k.lease("leader").lead(str),
     "once": lambda k, _: k.once("setup").run(str),
     "timeout": lambda k, _: k.mutex("taken").lock(timeout=BRIEF),
@@ -122,11 +127,11 @@ class Striker:
 
     @staticmethod
     def _is_out_of_reach(frame, event):
-        """The first instruction of a clean-up that the program calls, and a generator that is being closed."""
+        """The first instruction of what the program calls with a lease in hand, and a generator that is closing."""
         is_called_here = frame.f_back.f_globals is globals()
-        is_first = frame.f_code.co_qualname in {"Guarded.__exit__", "Lease.release"} or (
-            frame.f_back.f_code is lock_and_release.__code__ and frame.f_code.co_name == "run"
-        )
+        is_first = frame.f_code.co_qualname in {
+            *("Guarded.__exit__", "Lease.__enter__", "Leases.__enter__", "even_if_interrupted.<locals>.run")
+        }
         return event == "call" and (
             (is_called_here and is_first) or (frame.f_code.co_flags & 0x20 and frame.f_lasti > 8)
         )
@@ -152,9 +157,6 @@ def test_a_signals_exception_reaches_the_program_and_leaves_nothing(world, any_s
             gc.enable()
         return False
 
-    def is_clean():
-        return not world.leftovers() or gc.collect(1) < 0
-
     def hand_over(progress, unprofiled=world.hand_over):
         sys.setprofile(None)
         unprofiled(progress)
@@ -170,7 +172,7 @@ def test_a_signals_exception_reaches_the_program_and_leaves_nothing(world, any_s
                 world.reset()
                 striker.last = None
                 assert is_interrupted() == bool(striker.last), f"the exception was lost at {striker.last}"
-                until(is_clean, f"nothing is left after an exception at {striker.last}")
+                until(lambda: not world.leftovers(), f"nothing is left after an exception at {striker.last}")
                 if striker.last is None:
                     break
     finally:

@@ -102,6 +102,9 @@ class Request:
     def _send(self, mode: str) -> Reply:
         self.bench.killed.discard(self.id)
         reply = self.bench.run(self.spec.call(mode))
+        if reply[0] == Code.HELD:
+            self.spec.succeed(reply[2])
+            reply = self.bench.run(self.spec.call(mode))
         code, next_change_ms, name, position, waiting, in_use, permits, *rest = reply
         end = 2 * len(self.spec.objects)
         grants, more = (rest[:end], []) if code == Code.GRANTED else ([], rest[1:])

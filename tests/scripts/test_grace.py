@@ -127,3 +127,13 @@ def test_a_real_server_restores_the_hash_with_its_ttl(fresh_server, is_full):
         assert is_taken(bench)
         assert 20_000 < bench.client.pttl(twin) <= 30_000
         assert semaphore.renew("a", token).token == token
+
+
+def test_a_shared_lease_gets_a_grace_period_after_each_renewal(fake):
+    fake.k.mutex("x").define(TTL / 1000)
+    members = [fake.pod(name, "both") for name in "ab"]
+    (token,) = {member.wait().token for member in members}
+    for _ in range(2):
+        beat(fake)
+        fake.clock.advance(600_000)
+        assert [member.renew(token) for member in members] == [Code.RENEWED] * 2

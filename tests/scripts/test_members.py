@@ -1,16 +1,21 @@
 """Pods and clients under one holder are members of one lease: they queue as one, and the last one ends it."""
 
 import pickle
+from contextlib import ExitStack
 
 import pytest
 
 from konductor_core import Konductor, LeaseLost
 from konductor_core.controller.objects.restore import recover
 from konductor_core.flows import restore, upkeep
+from konductor_core.flows.permits import AcquireRequest
+from konductor_core.settings.sharing import SharingPolicy
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import MEMBERS_LIMIT
+from konductor_core.values.process import Owner
+from tests.scripts.bench import Request
 
 
 @pytest.fixture
@@ -113,10 +118,10 @@ def test_a_follower_that_gives_up_leaves_the_first_member_alone(bench, mutex):
     assert [(each.request, each.followers) for each in mutex.status().waiters] == [(a.id, ())]
 
 
-def test_each_client_is_a_member_and_one_client_is_one(bench, mutex):
+def test_a_release_ends_all_acquires_of_its_client_and_no_others(bench, mutex):
     with Konductor(bench.client, namespace=bench.k.namespace) as second:
         first, again, other = (each.lock(holder="job") for each in (mutex, mutex, second.mutex("x")))
-        first.release()
+        assert first.release() == "left"
         assert other.renew().token == again.token
         other.release()
         assert mutex.status().phase == "Unlocked"
@@ -157,3 +162,118 @@ def test_the_members_of_a_lease_are_limited(real):
     real.requests.clear()
     assert [real.run(each)[0] for each in asks] == [Code.GRANTED] * MEMBERS_LIMIT + [Code.CROWDED]
     assert len(real.k.mutex("x").status().first.members) == MEMBERS_LIMIT
+
+
+def acquire(bench, client, number, ttl_ms=30_000):
+    """Return the request of one acquire of a client, all in one pod."""
+    return bench.pod("a", "both", client=f"{client}/{number}", ttl_ms=ttl_ms)
+
+
+def ends_in(bench, mutex):
+    return mutex.status().first.expires_ms - bench.clock.now_ms()
+
+
+@pytest.mark.parametrize("second_client", ["one", "two"])
+@pytest.mark.parametrize("how", ["leave", "cancel"])
+@pytest.mark.parametrize("goes", [0, 1])
+def test_an_acquire_takes_only_its_own_end_with_it(bench, mutex, second_client, how, goes):
+    ttls = [3_600_000, 60_000]
+    requests = [acquire(bench, "one", 1, ttls[0]), acquire(bench, second_client, 2, ttls[1])]
+    (token,) = {request.wait().token for request in requests}
+    assert ends_in(bench, mutex) == pytest.approx(ttls[0], abs=10_000)
+    getattr(requests[goes], how)()
+    assert requests[goes].renew(token) == Code.LOST, "a renewal that was on its way does not bring it back"
+    assert ends_in(bench, mutex) == pytest.approx(ttls[1 - goes], abs=10_000)
+    getattr(requests[1 - goes], how)()
+    assert pods(mutex) == {}
+    assert not [key for key in bench.all_keys() if ":acquires:" in key or ":clients:" in key]
+
+
+def test_a_renewal_by_name_outlasts_the_longest_acquire(bench, mutex):
+    long, short = acquire(bench, "one", 1, 3_600_000), acquire(bench, "one", 2)
+    long.wait(), short.wait()
+    mutex.renew("both", ttl="10m")
+    long.leave()
+    assert ends_in(bench, mutex) == pytest.approx(600_000, abs=10_000)
+
+
+def test_acquires_that_have_expired_are_forgotten(fake):
+    fake.k.mutex("x").define("30s")
+    for number in range(10):
+        acquire(fake, "one", number).wait()
+        fake.clock.advance(20_000)
+    assert fake.client.zcard(fake.keys(kind=Kind.MUTEX).meta + ":acquires:both") == 2
+
+
+def test_each_acquire_is_restored(bench, mutex):
+    first, second = acquire(bench, "one", 1), acquire(bench, "one", 2)
+    token = first.wait().token
+    second.wait()
+    before = mutex.status()
+    bench.client.flushall()
+    state, _ = recover(before.to_dict(), before.spec)
+    assert bench.k.driver.run(restore.restore(bench.keys(), before.spec, {}, "cli", state))
+    first.leave(token)
+    assert pods(mutex) == {"both": ["a"]}
+    second.leave(token)
+    assert pods(mutex) == {}
+
+
+def test_a_block_takes_no_permits_from_another_but_an_acquire_resizes(bench):
+    semaphore = bench.semaphore(3)
+    with semaphore.guard(permits=3, holder="job"), semaphore.guard(holder="job"):
+        assert semaphore.status().in_use == 3
+        semaphore.acquire(2, holder="job")
+        assert semaphore.status().in_use == 2
+
+
+@pytest.mark.extended
+def test_the_acquires_of_one_client_are_not_limited(real):
+    mutex = real.k.mutex("x")
+    mutex.define("1h")
+    with ExitStack() as blocks:
+        for _ in range(MEMBERS_LIMIT + 100):
+            blocks.enter_context(mutex.lock(holder="job"))
+        assert len(mutex.status().first.members) == 1
+    assert pods(mutex) == {}
+
+
+@pytest.mark.extended
+def test_more_waiters_than_a_request_can_list_ask_again(real):
+    real.k.mutex("x").define("1h")
+    held = real.k.mutex("x").lock()
+    asks = [acquire(real, "one", number).spec.call("wait") for number in range(MEMBERS_LIMIT + 100)]
+    real.requests.clear()
+    assert {real.run(each)[0] for each in asks} == {Code.QUEUED, Code.PROBING}
+    held.release()
+    assert {real.run(each)[0] for each in asks} == {Code.GRANTED}
+
+
+@pytest.mark.parametrize("how", ["leave", "reclaim"])
+def test_among_many_clients_the_lease_still_follows_the_longest(real, how):
+    mutex = real.k.mutex("x")
+    mutex.define()
+    requests = [real.pod(f"p{n}", "both", ttl_ms=60_000 * (n + 1)) for n in range(60)]
+    real.requests.clear()
+    (token,) = {request.wait().token for request in requests}
+    for number in (59, 3, 58):
+        if how == "leave":
+            requests[number].leave(token)
+        else:
+            real.k.driver.run(upkeep.reclaim(real.keys(kind=Kind.MUTEX), "both", token, f"uid-p{number}"))
+    assert len(pods(mutex)["both"]) == 57
+    assert ends_in(real, mutex) == pytest.approx(58 * 60_000, abs=20_000)
+
+
+@pytest.mark.parametrize("owner", [Owner(), Owner("pod", "", "node"), Owner("pod", "uid", "node")])
+@pytest.mark.parametrize("acquires", [1, 2])
+def test_a_client_that_has_ended_gives_way_with_all_its_acquires(bench, mutex, owner, acquires):
+    def ask(client):
+        return Request(bench, AcquireRequest((bench.keys(),), (1,), "job", owner=owner, client=client))
+
+    (token,) = {ask(f"dead/{number}").wait().token for number in range(acquires)}
+    successor = ask("next/1")
+    successor.spec.sharing = SharingPolicy(holder_takeover=True, pod_uid="")
+    assert successor.wait().token == token
+    successor.leave(token)
+    assert pods(mutex) == {}

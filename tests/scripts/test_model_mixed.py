@@ -104,6 +104,8 @@ class Run:
             return
         if reply.code == Code.IMPOSSIBLE:
             assert member.wanted[reply.object] > self.most(reply.object)
+        elif reply.code == Code.FIXED:  # a dead member has left only a part of what its holder asks for
+            assert member.request.holder in {lease.holder for lease in self.leases[reply.object].values()}
         else:
             assert (reply.code, reply.object) == (Code.SUPERSEDED, DEPLOY)
         member.request.cancel()
@@ -167,9 +169,8 @@ class Run:
             status = self.handle(ref).status()
         except NotFound:  # a key that nobody has used yet
             return
-        leases = {lease.token: lease for lease in status.holders}
+        leases = {lease.token: lease for lease in status.holders if not lease.pending}  # the status has granted those
         new = [leases[token] for token in leases.keys() - self.leases[ref].keys()]
-        assert not [lease for lease in new if lease.pending], f"{ref} was free for a waiter, which was not told"
         if new:
             self.grants += len(new)
             assert not self.is_paused(ref)

@@ -1,5 +1,5 @@
-#!lua name=konductor_0b3c69ec56
-local LIBRARY = 'konductor_0b3c69ec56'
+#!lua name=konductor_78cbbc1ab3
+local LIBRARY = 'konductor_78cbbc1ab3'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -220,6 +220,9 @@ end
 local function lease_key(object, holder)
   return object.meta .. ':lease:' .. holder
 end
+local function acquire_keys(meta, holder)
+  return meta .. ':acquires:' .. holder, meta .. ':clients:' .. holder
+end
 local function spare_key(object, holder)
   return object.meta .. ':spare:' .. holder
 end
@@ -232,11 +235,11 @@ end
 local function meta_of(id)
   return PREFIX .. string.gsub(id, '/', ':', 1)
 end
-lib.names = {alive_key=alive_key, awaited_key=awaited_key, dirty_key=dirty_key, guest_of=guest_of,
-  guests_key=guests_key, holds_key=holds_key, id_of=id_of, index_key=index_key, is_parked=is_parked,
-  lease_key=lease_key, meta_of=meta_of, names_key=names_key, namespace_of=namespace_of, pulse_key=pulse_key,
-  request_key=request_key, sequence_key=sequence_key, spare_key=spare_key, split_id=split_id,
-  waiters_key=waiters_key, wake_key=wake_key}
+lib.names = {acquire_keys=acquire_keys, alive_key=alive_key, awaited_key=awaited_key, dirty_key=dirty_key,
+  guest_of=guest_of, guests_key=guests_key, holds_key=holds_key, id_of=id_of, index_key=index_key,
+  is_parked=is_parked, lease_key=lease_key, meta_of=meta_of, names_key=names_key, namespace_of=namespace_of,
+  pulse_key=pulse_key, request_key=request_key, sequence_key=sequence_key, spare_key=spare_key,
+  split_id=split_id, waiters_key=waiters_key, wake_key=wake_key}
 end
 do
 local awaited_key, dirty_key, is_parked, wake_key = lib.names.awaited_key, lib.names.dirty_key,
@@ -360,7 +363,7 @@ lib.retries = {forget=forget, memory_key=memory_key, next_epoch=next_epoch, reca
 end
 do
 local drop_past, set = lib.journal.drop_past, lib.journal.set
-local meta_of, waiters_key = lib.names.meta_of, lib.names.waiters_key
+local acquire_keys, meta_of, waiters_key = lib.names.acquire_keys, lib.names.meta_of, lib.names.waiters_key
 local KEYS_LIMIT = 10000
 local ENDLESS_BATCH = 100
 local PARTS = {'', ':leases', ':weights', ':queue', ':ageing', ':waiting', ':events', ':wanted'}
@@ -537,6 +540,7 @@ function key_lists.end_endless(object)
       for _, holder in ipairs(holders) do
         call('ZADD', meta .. ':leases', text(NOW), holder)
         call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
+        call('UNLINK', acquire_keys(meta, holder))
       end
       for _, part in ipairs(#holders == 0 and PARTS or {}) do
         call('PEXPIRE', meta .. part, WAITER_TTL)
@@ -985,6 +989,10 @@ local function member_name(pod, uid, node, client)
   pod = pod and string.byte(pod) ~= 47 and pod or ''
   return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
 end
+local function client_of(member)
+  local before, after = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
+  return before and before .. after or member
+end
 local function read_whole(key)
   local count = call('HLEN', key)
   if count > MEMBERS_LIMIT + OTHER_FIELDS then
@@ -1002,17 +1010,17 @@ local function read_members(key)
   end
   return list
 end
-local function is_crowded(key, name, has_ended)
+local function is_crowded(key, name, remove_if_ended)
   if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
     return false
   end
   local count = 0
   for _, member in ipairs(read_members(key)) do
-    count = count + (has_ended(member) and 1 - call('HDEL', key, member.field) or 1)
+    count = count + (remove_if_ended(member) and 0 or 1)
   end
   return count >= MEMBERS_LIMIT
 end
-lib.member_lists = {MEMBER=MEMBER, MEMBERS_LIMIT=MEMBERS_LIMIT, is_crowded=is_crowded,
+lib.member_lists = {MEMBER=MEMBER, MEMBERS_LIMIT=MEMBERS_LIMIT, client_of=client_of, is_crowded=is_crowded,
   member_name=member_name, read_members=read_members, read_whole=read_whole}
 end
 do
@@ -1069,8 +1077,8 @@ local function prolong_for_grace(object, holder, expiry)
   object.ends, object.changed = false, true
   return true
 end
-lib.grace = {keep_spare=keep_spare, prolong_for_grace=prolong_for_grace, prolong_spare=prolong_spare,
-  read_pulse=read_pulse, write_pulse=write_pulse}
+lib.grace = {LONGEST_OUTAGE=LONGEST_OUTAGE, keep_spare=keep_spare, prolong_for_grace=prolong_for_grace,
+  prolong_spare=prolong_spare, read_pulse=read_pulse, write_pulse=write_pulse}
 end
 do
 local read_pulse, write_pulse = lib.grace.read_pulse, lib.grace.write_pulse
@@ -1236,8 +1244,8 @@ local check_types, record, save, set = lib.journal.check_types, lib.journal.reco
 local key_lists = lib.key_lists.key_lists
 local MENTIONS, keys = lib.keys.MENTIONS, lib.keys.keys
 local limits = lib.limits.limits
-local id_of, lease_key, meta_of, spare_key = lib.names.id_of, lib.names.lease_key, lib.names.meta_of,
-  lib.names.spare_key
+local acquire_keys, id_of, lease_key, meta_of, spare_key = lib.names.acquire_keys, lib.names.id_of,
+  lib.names.lease_key, lib.names.meta_of, lib.names.spare_key
 local forget, remember = lib.retries.forget, lib.retries.remember
 local shares = lib.shares.shares
 local slots = lib.slots.slots
@@ -1290,7 +1298,7 @@ local function drop_lease(object, holder)
   if call('ZREM', object.leases, holder) == 0 then
     return false
   end
-  call('UNLINK', lease_key(object, holder), spare_key(object, holder))
+  call('UNLINK', lease_key(object, holder), spare_key(object, holder), acquire_keys(object.meta, holder))
   object.count = object.count and object.count - 1
   object.ends = false
   object.changed = true
@@ -1590,101 +1598,358 @@ lib.leases = {add_lease=add_lease, describe_lease=describe_lease, grant=grant, m
   moment_for=moment_for, set_expiry=set_expiry, set_permits=set_permits, ttl_for=ttl_for}
 end
 do
+local LONGEST_OUTAGE = lib.grace.LONGEST_OUTAGE
+local client_of = lib.member_lists.client_of
+local acquire_keys = lib.names.acquire_keys
+local acquires = {}
+local function entry(member, moment)
+  return client_of(member) .. '\n' .. (moment == math.huge and 'inf' or string.format('%017.0f', moment)) .. '\n'
+    .. member
+end
+function acquires.clear(lease)
+  call('UNLINK', acquire_keys(lease.object.meta, lease.holder))
+end
+function acquires.end_of(lease, member)
+  local by_end = acquire_keys(lease.object.meta, lease.holder)
+  return score_of(call('ZSCORE', by_end, member) or '')
+end
+function acquires.at(lease, rank)
+  local by_end = acquire_keys(lease.object.meta, lease.holder)
+  local row = weigh(call('ZRANGE', by_end, text(rank), text(rank), 'WITHSCORES'))
+  return row[1] and {name = row[1], ends = score_of(row[2])}
+end
+function acquires.before(lease, moment)
+  local by_end = acquire_keys(lease.object.meta, lease.holder)
+  return members_between(by_end, '(' .. text(NOW), '(' .. end_of(moment), LONGEST_ARGS)
+end
+function acquires.beginning_with(lease, prefix, limit)
+  local _, by_client = acquire_keys(lease.object.meta, lease.holder)
+  local entries = read_pages(limit, function(from, count)
+    return call('ZRANGE', by_client, '(' .. prefix .. '\127', '[' .. prefix, 'BYLEX', 'REV', 'LIMIT', from, count)
+  end)
+  local list = {}
+  for _, stored in ipairs(entries) do
+    local ends, name = string.match(stored, '^[^\n]*\n([^\n]*)\n(.*)')
+    list[#list + 1] = score_of(ends or '') and {name = name, ends = score_of(ends)} or nil
+  end
+  return list
+end
+function acquires.of_client(lease, client, limit)
+  return acquires.beginning_with(lease, client .. '\n', limit)
+end
+function acquires.put(lease, member, moment)
+  local by_end, by_client = acquire_keys(lease.object.meta, lease.holder)
+  local before = acquires.end_of(lease, member)
+  if before then
+    call('ZREM', by_client, entry(member, before))
+  end
+  if moment then
+    call('ZADD', by_end, end_of(moment), member)
+    call('ZADD', by_client, '0', entry(member, moment))
+  elseif before then
+    call('ZREM', by_end, member)
+  end
+  return before ~= nil
+end
+function acquires.put_all(lease, client, moment)
+  for _, acquire in ipairs(acquires.of_client(lease, client, LONGEST_ARGS)) do
+    if may_go_on() then
+      acquires.put(lease, acquire.name, moment)
+    end
+  end
+end
+function acquires.keep(lease)
+  local last = acquires.at(lease, -1)
+  for _, key in ipairs({acquire_keys(lease.object.meta, lease.holder)}) do
+    if last and last.ends == math.huge then
+      call('PERSIST', key)
+    elseif last then
+      call('PEXPIREAT', key, text(last.ends + LONGEST_OUTAGE))
+    end
+  end
+end
+lib.acquires = {acquires=acquires}
+end
+do
+local acquires = lib.acquires.acquires
 local keep_spare, prolong_spare, read_pulse = lib.grace.keep_spare, lib.grace.prolong_spare,
   lib.grace.read_pulse
 local moment_after, set_expiry = lib.leases.moment_after, lib.leases.set_expiry
-local MEMBER, is_crowded, member_name, read_members = lib.member_lists.MEMBER, lib.member_lists.is_crowded,
+local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib.member_lists.MEMBER,
+  lib.member_lists.MEMBERS_LIMIT, lib.member_lists.client_of, lib.member_lists.is_crowded,
   lib.member_lists.member_name, lib.member_lists.read_members
-local lease_key = lib.names.lease_key
+local lease_key, spare_key = lib.names.lease_key, lib.names.spare_key
 local return_lease = lib.permits.return_lease
+local recall, remember = lib.retries.recall, lib.retries.remember
+local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
+local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
+local SHOWN_OF_A_CLIENT = 20
 local membership = {}
-do
-  function membership.read(object, holder)
-    local key = lease_key(object, holder)
-    local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
-      'uid', 'node', 'client', 'shared', 'hold', 'slots'))
-    local pod, uid = t[6] or t[8], t[7] or t[9]
-    return t[1] and {
-      object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
-      claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13], slots = t[14],
-      member = not t[12] and member_name(pod, uid, t[10], t[11]),
-    } or nil
-  end
-  local function end_of_lease(lease)
-    return score_of(call('ZSCORE', lease.object.leases, lease.holder) or '0')
-  end
-  local function end_of_member(member)
-    local ends = score_of(member.value) or 0
-    return ends <= NOW and string.byte(member.name) ~= 32 and math.max(read_pulse()) or ends
-  end
-  local function has_ended(member)
-    return end_of_member(member) <= NOW
-  end
-  function membership.list(key)
-    local names = {}
-    for _, member in ipairs(read_members(key)) do
-      names[#names + 1] = not has_ended(member) and member.name or nil
-    end
-    return names
-  end
-  function membership.is_crowded(lease, member)
-    return not lease.member and is_crowded(lease.key, member, has_ended)
-  end
-  function membership.share(lease)
-    if lease.member then
-      call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node', 'client')
-      call('HSET', lease.key, 'shared', '1', 'request', '', MEMBER .. lease.member, end_of(end_of_lease(lease)))
-      lease.member = false
-    end
-  end
-  function membership.settle(lease)
-    local last = lease.hold and moment_after(lease.ttl) or 0
-    for _, member in ipairs(read_members(lease.key)) do
-      last = math.max(last, end_of_member(member))
-    end
-    if last <= NOW then
-      return_lease(lease.object, lease.holder)
-      return false
-    end
-    set_expiry(lease.object, lease.holder, last)
-    keep_spare(lease.object, lease.holder, last)
-    return true
-  end
-  function membership.prolong(lease, moment)
-    if moment > end_of_lease(lease) then
-      set_expiry(lease.object, lease.holder, moment)
-      prolong_spare(lease.object, lease.holder, moment)
-    end
-  end
-  function membership.renew(lease, member, moment)
-    membership.share(lease)
-    local before = score_of(call('HGET', lease.key, MEMBER .. member) or '')
-    call('HSET', lease.key, MEMBER .. member, end_of(moment))
-    if before and before <= moment then
-      membership.prolong(lease, moment)
+function membership.read(object, holder)
+  local key = lease_key(object, holder)
+  local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
+    'uid', 'node', 'client', 'shared', 'hold', 'slots', 'listed', 'adopted'))
+  local pod, uid = t[6] or t[8], t[7] or t[9]
+  local member = not t[12] and member_name(pod, uid, t[10], t[11])
+  return t[1] and {
+    object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
+    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13], slots = t[14],
+    listed = t[15], adopted = t[16], only_client = member and client_of(member), only_member = not t[15] and member,
+  } or nil
+end
+function membership.set(lease, field, value)
+  local spare = spare_key(lease.object, lease.holder)
+  for _, key in ipairs({lease.key, try('HGET', spare, 'token') == lease.token and spare or nil}) do
+    if value then
+      call('HSET', key, field, value)
     else
-      membership.settle(lease)
+      call('HDEL', key, field)
     end
-    return not before
   end
-  function membership.renew_all(lease, moment)
-    for _, member in ipairs(read_members(lease.key)) do
-      if not has_ended(member) then
-        call('HSET', lease.key, member.field, end_of(math.max(moment, end_of_member(member))))
-      end
+end
+local function end_of_lease(lease)
+  return score_of(call('ZSCORE', lease.object.leases, lease.holder) or '0')
+end
+local function end_of_client(lease, client)
+  if lease.only_client then
+    return lease.only_client == client and end_of_lease(lease) or nil
+  end
+  return score_of(call('HGET', lease.key, MEMBER .. client) or '')
+end
+local function with_grace(name, ends)
+  local is_in_pod = string.byte(name) ~= 32
+  return ends and (ends <= NOW and is_in_pod and math.max(read_pulse()) or ends) or 0
+end
+local function living_clients(lease)
+  local clients = {}
+  for _, field in ipairs(read_members(lease.key)) do
+    local ends = with_grace(field.name, score_of(field.value) or 0)
+    clients[#clients + 1] = ends > NOW and {name = field.name, ends = ends} or nil
+  end
+  return clients
+end
+local function last_acquire_end(lease, client)
+  local last = acquires.of_client(lease, client, 1)[1]
+  return last and last.ends
+end
+local function reconcile(lease, client)
+  local ends, last = end_of_client(lease, client), last_acquire_end(lease, client)
+  if ends == last then
+    return ends
+  elseif last then
+    acquires.put_all(lease, client, ends)
+  else
+    acquires.put(lease, client, ends)
+  end
+  acquires.keep(lease)
+  return ends
+end
+local function list_acquires(lease)
+  if lease.listed then
+    return
+  end
+  acquires.clear(lease) -- an earlier release leaves the lists behind when it ends a lease
+  if lease.only_member then
+    acquires.put(lease, lease.only_member, end_of_lease(lease))
+    call('HSET', lease.key, 'client', string.match(lease.only_client, '^%S* %S* (%S*)') or '')
+  end
+  for _, field in ipairs(lease.only_member and {} or read_members(lease.key)) do
+    local client, ends = client_of(field.name), score_of(field.value) or 0
+    if client ~= field.name then
+      acquires.put(lease, field.name, ends)
+      call('HDEL', lease.key, field.field)
+      call('HSET', lease.key, MEMBER .. client, end_of(math.max(ends, end_of_client(lease, client) or 0)))
     end
+  end
+  call('HSET', lease.key, 'listed', '1', 'request', '')
+  lease.listed, lease.only_member = true, false
+  acquires.keep(lease)
+  if lease.uid or not lease.only_client then
+    keep_spare(lease.object, lease.holder, end_of_lease(lease))
+  end
+end
+function membership.share(lease)
+  if lease.only_client then
+    list_acquires(lease)
+    local ends = end_of_lease(lease)
+    call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node', 'client')
+    call('HSET', lease.key, 'shared', '1', MEMBER .. lease.only_client, end_of(ends))
+    lease.only_client = false
+    keep_spare(lease.object, lease.holder, ends)
+  end
+end
+local function last_client(lease, floor)
+  local last = call('HLEN', lease.key) > FEW_FIELDS and acquires.at(lease, -1)
+  if last then
+    local name = client_of(last.name)
+    local ends = with_grace(name, reconcile(lease, name))
+    if ends > NOW and math.max(ends, floor) + SLACK >= end_of_lease(lease) then
+      return {name = name, ends = ends}, true
+    end
+  end
+  last = nil
+  for _, client in ipairs(living_clients(lease)) do
+    last = last and last.ends >= client.ends and last or client
+  end
+  return last, false
+end
+function membership.prolong(lease, moment)
+  if moment > end_of_lease(lease) then
+    set_expiry(lease.object, lease.holder, moment)
+    prolong_spare(lease.object, lease.holder, moment)
+  end
+end
+function membership.settle(lease)
+  local floor = lease.hold and moment_after(lease.ttl) or 0
+  local last, is_close = last_client(lease, floor)
+  local moment = math.max(floor, last and last.ends or 0)
+  if moment <= NOW then
+    return_lease(lease.object, lease.holder)
+    return false
+  elseif is_close then
     membership.prolong(lease, moment)
+  else
+    set_expiry(lease.object, lease.holder, moment)
+    keep_spare(lease.object, lease.holder, moment)
   end
-  function membership.leave(lease, test)
-    local has_left = false
-    for _, member in ipairs(read_members(lease.key)) do
-      if test(member.name) then
-        call('HDEL', lease.key, member.field)
-        has_left = true
-      end
+  return true
+end
+local function update_client(lease, client, before)
+  local ends = last_acquire_end(lease, client)
+  acquires.keep(lease)
+  if not lease.only_client then
+    membership.set(lease, MEMBER .. client, ends and end_of(ends))
+    if ends and ends >= (before or 0) then
+      membership.prolong(lease, ends)
+      return true
     end
-    return not has_left or membership.settle(lease), has_left
+    return membership.settle(lease)
   end
+  ends = with_grace(client, ends)
+  if ends <= NOW then
+    return not return_lease(lease.object, lease.holder)
+  end
+  set_expiry(lease.object, lease.holder, ends)
+  if lease.uid then
+    keep_spare(lease.object, lease.holder, ends)
+  end
+  return true
+end
+local function forget_ended(lease)
+  local first = acquires.at(lease, 0)
+  if first and with_grace(first.name, first.ends) <= NOW then
+    local client = client_of(first.name)
+    reconcile(lease, client)
+    if with_grace(client, acquires.end_of(lease, first.name)) <= NOW then
+      acquires.put(lease, first.name, nil)
+    end
+    if not last_acquire_end(lease, client) then
+      membership.set(lease, MEMBER .. client, nil)
+    end
+  end
+end
+function membership.renew(lease, member, moment)
+  local client = client_of(member)
+  list_acquires(lease)
+  if client ~= lease.only_client then
+    membership.share(lease)
+  end
+  local before = reconcile(lease, client)
+  local was_listed = acquires.put(lease, member, moment)
+  update_client(lease, client, before)
+  if not lease.only_client then
+    prolong_spare(lease.object, lease.holder, end_of_lease(lease)) -- it is due another grace period, whatever its end
+  end
+  if not was_listed then
+    lease.object.changed = true
+    forget_ended(lease)
+  end
+  return not before
+end
+function membership.renew_all(lease, moment)
+  for _, name in ipairs(lease.listed and acquires.before(lease, moment) or {}) do
+    if may_go_on() then
+      acquires.put(lease, name, moment)
+    end
+  end
+  acquires.keep(lease)
+  for _, client in ipairs(living_clients(lease)) do
+    membership.set(lease, MEMBER .. client.name, end_of(math.max(moment, client.ends)))
+  end
+  membership.prolong(lease, moment)
+end
+function membership.leave(lease, member, whole_client)
+  local client = client_of(member)
+  whole_client = whole_client or client == member
+  if member == lease.only_member or whole_client and client == lease.only_client then
+    return not return_lease(lease.object, lease.holder), true
+  elseif lease.only_member or lease.only_client and client ~= lease.only_client then
+    return true, false
+  end
+  list_acquires(lease)
+  local before = reconcile(lease, client)
+  if not before or not whole_client and not acquires.put(lease, member, nil) then
+    return true, false
+  elseif whole_client then
+    acquires.put_all(lease, client, nil)
+  end
+  lease.object.changed = true
+  return update_client(lease, client, before), true
+end
+function membership.leave_pod(lease, uid)
+  list_acquires(lease)
+  local found = acquires.beginning_with(lease, uid .. ' ', LONGEST_ARGS)
+  local has_left, is_done = false, {}
+  for _, member in ipairs(#found > 0 and call('HLEN', lease.key) > FEW_FIELDS and found or read_members(lease.key)) do
+    local client = client_of(member.name)
+    if string.match(client, '^%S*') == uid and not is_done[client] then
+      is_done[client], has_left = true, true
+      acquires.put_all(lease, client, nil)
+      membership.set(lease, MEMBER .. client, nil)
+    end
+  end
+  acquires.keep(lease)
+  return not has_left or membership.settle(lease), has_left
+end
+function membership.note_left(object, holder, member)
+  remember(object, 'released/' .. holder .. '\n' .. member, text(NOW))
+end
+function membership.left_at(object, holder, member)
+  return tonumber(recall(object, 'released/' .. holder .. '\n' .. member) or '') or 0
+end
+function membership.has_client(lease, member)
+  local client = client_of(member)
+  return with_grace(client, end_of_client(lease, client)) > NOW
+end
+function membership.any_client(lease)
+  local last = not lease.only_client and last_client(lease, math.huge)
+  return lease.only_client or last and last.name or nil
+end
+function membership.is_crowded(lease, member)
+  return not lease.only_client and is_crowded(lease.key, client_of(member), function(field)
+    if with_grace(field.name, score_of(field.value) or 0) <= NOW then
+      membership.set(lease, field.field, nil)
+      return true
+    end
+    return false
+  end)
+end
+function membership.list(lease)
+  local clients = lease.only_client and {{name = lease.only_client}} or living_clients(lease)
+  local names, room = {}, MEMBERS_LIMIT - #clients
+  for _, client in ipairs(clients) do
+    local listed = lease.listed and may_go_on() and acquires.of_client(lease, client.name, SHOWN_OF_A_CLIENT + 1) or {}
+    local living = {}
+    for _, acquire in ipairs(listed) do
+      living[#living + 1] = with_grace(acquire.name, acquire.ends) > NOW and acquire.name or nil
+    end
+    if #living == 0 or #living > math.min(SHOWN_OF_A_CLIENT, room + 1) then
+      living = {client.name}
+    end
+    room = room - (#living - 1)
+    names[#names + 1] = table.concat(living, '\n')
+  end
+  return names
 end
 lib.membership = {membership=membership}
 end
@@ -2557,7 +2822,7 @@ do
 local record, save, wake = lib.journal.record, lib.journal.save, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
 local keys = lib.keys.keys
-local lease_key = lib.names.lease_key
+local acquire_keys, lease_key = lib.names.acquire_keys, lib.names.lease_key
 local pauses = lib.pauses.pauses
 local drop_lease, entry_of, lifecycle = lib.permits.drop_lease, lib.permits.entry_of, lib.permits.lifecycle
 local leave_queue, order_of, read_request = lib.requests.leave_queue, lib.requests.order_of,
@@ -2602,7 +2867,9 @@ do
   local function for_endless(object, command, ...)
     local holders = members_between(object.leases, '+inf', '+inf', BATCH)
     for _, holder in ipairs(#holders < BATCH and holders or {}) do
-      call(command, lease_key(object, holder), ...)
+      for _, key in ipairs({lease_key(object, holder), acquire_keys(object.meta, holder)}) do
+        call(command, key, ...)
+      end
     end
     return #holders < BATCH
   end
@@ -2747,7 +3014,7 @@ local member_name = lib.member_lists.member_name
 local note_pod = lib.pod_notes.note_pod
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
-local HARMLESS = {client = true, installation = true, time = true, work = true}
+local HARMLESS = {block = true, client = true, installation = true, time = true, work = true}
 local function client_in(args)
   local client, installation = '', nil
   for i = 10, #args, 2 do
@@ -2824,8 +3091,8 @@ local function release_shortcut(meta, args)
   end
   NOW, NOW_US = read_clock()
   local twin = meta .. ':lease:' .. holder
-  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client')
-  if calm <= NOW or not t[1] or t[2] or t[3] or (token ~= t[1] and token ~= '')
+  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
+  if calm <= NOW or not t[1] or t[2] or t[3] or t[8] or (token ~= t[1] and token ~= '')
     or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
     or call('ZREM', meta .. ':leases', holder) == 0 then
     return nil
@@ -2846,6 +3113,7 @@ do
 local finish = lib.finish.finish
 local announce, record = lib.journal.announce, lib.journal.record
 local USES = lib.keys.USES
+local client_of = lib.member_lists.client_of
 local membership = lib.membership.membership
 local is_parked, request_key, wake_key = lib.names.is_parked, lib.names.request_key, lib.names.wake_key
 local conclude, object_for, return_lease = lib.permits.conclude, lib.permits.object_for,
@@ -2853,20 +3121,19 @@ local conclude, object_for, return_lease = lib.permits.conclude, lib.permits.obj
 local forget_waiter = lib.requests.forget_waiter
 local recall, remember = lib.retries.recall, lib.retries.remember
 local release_shortcut = lib.shortcuts.release_shortcut
-local function leave(lease, member)
-  if lease.member then
-    return member ~= lease.member and not lease.claimed
-  end
-  return (membership.leave(lease, function(name) return name == member end))
-end
 local function free(object, request, holder, token, event, detail, member)
-  local lease = membership.read(object, holder) or {token = '', member = member}
+  local lease = membership.read(object, holder) or {token = ''}
   if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
     return nil
-  elseif member and leave(lease, member) then
-    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
-  else
+  elseif not member or not lease.key or lease.claimed then
     return_lease(object, holder)
+  elseif membership.leave(lease, member, ARGV[7] == 'client') then
+    membership.note_left(object, holder, member)
+    if membership.has_client(lease, member) then
+      remember(object, request, 'released')
+      return 'released' -- the history has clients, not each of their acquires
+    end
+    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
   end
   if lease.claimed and not call('ZSCORE', object.queue, holder) then
     forget_waiter(object, holder)
@@ -2883,8 +3150,20 @@ local function explain(object, request, holder, member)
     and not call('ZSCORE', object.leases, holder)
   local code = expired and 'expired' or object.epoch and 'not-held' or 'absent'
   remember(object, request, code)
-  remember(object, 'released/' .. holder .. (member and '\n' .. member or ''), text(NOW))
+  if member then
+    membership.note_left(object, holder, ARGV[7] == 'client' and client_of(member) or member)
+  else
+    remember(object, 'released/' .. holder, text(NOW))
+  end
   return code
+end
+local function kept_by(object, holder, token, member)
+  local lease = membership.read(object, holder)
+  if not lease or lease.token ~= token or membership.has_client(lease, member) then
+    return nil
+  end
+  local client = membership.any_client(lease)
+  return client and lease.adopted and 'adopted' or client
 end
 operation('permit_release', FREES, function()
   local request, holder, token, event, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
@@ -2894,15 +3173,16 @@ operation('permit_release', FREES, function()
   end
   local code = recall(object, request) or free(object, request, holder, token, event, detail, ARGV[6])
     or explain(object, request, holder, ARGV[6])
+  local other = code == 'released' and ARGV[6] and kept_by(object, holder, token, ARGV[6]) or nil
   if object.waiters > 0 then
     finish()
-    return {code, object.moment and until_moment(object.moment) or -1}
+    return {code, object.moment and until_moment(object.moment) or -1, other}
   end
   conclude(object)
   if object.changed then
     announce(object)
   end
-  return {code, -1}
+  return {code, -1, other}
 end, release_shortcut)
 end
 do
@@ -2911,6 +3191,7 @@ local keep_spare = lib.grace.keep_spare
 local announce = lib.journal.announce
 local USES = lib.keys.USES
 local moment_after, set_expiry = lib.leases.moment_after, lib.leases.set_expiry
+local client_of = lib.member_lists.client_of
 local membership = lib.membership.membership
 local STARTED, conclude, object_for = lib.permits.STARTED, lib.permits.conclude, lib.permits.object_for
 local confirm = lib.requests.confirm
@@ -2922,13 +3203,17 @@ local function renew_alone(lease, member, ttl, moment)
   end
   if lease.claimed then
     confirm(object, holder, lease.request)
-    if member and member ~= lease.member then -- functions of earlier releases grant without the client
+    if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
       call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
     end
   end
   if lease.uid then
     keep_spare(object, holder, moment)
   end
+end
+local function may_join(lease, member)
+  local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
+  return not has_left and not membership.is_crowded(lease, member)
 end
 local function renew(object, holder, token, asked, member)
   local held = call('ZSCORE', object.leases, holder)
@@ -2937,12 +3222,15 @@ local function renew(object, holder, token, asked, member)
   end
   local lease = membership.read(object, holder)
   if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
-    or member and membership.is_crowded(lease, member) then
+    or member and member ~= lease.only_member and not may_join(lease, member) then
     return {'lost', -1, lease and lease.token or '', 0, 0}
   end
   local ttl = asked < 0 and lease.ttl or asked
   local moment = moment_after(ttl)
-  if lease.member and (lease.claimed or not member or member == lease.member) then
+  if not member and token ~= '' and not lease.adopted and not lease.claimed then
+    membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
+  end
+  if lease.only_member and (lease.claimed or not member or member == lease.only_member) then
     renew_alone(lease, member, ttl, moment)
   elseif member then
     membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
@@ -2977,11 +3265,13 @@ local membership = lib.membership.membership
 local object_of_key, return_lease = lib.permits.object_of_key, lib.permits.return_lease
 local forget_waiter = lib.requests.forget_waiter
 local function remove_pod(lease, uid)
-  if lease.member then
+  if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
     return not has_ended, has_ended
+  elseif uid == '' then
+    return true, false
   end
-  return membership.leave(lease, function(name) return uid ~= '' and string.match(name, '^%S*') == uid end)
+  return membership.leave_pod(lease, uid)
 end
 operation('permit_reclaim', FREES, function()
   local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
@@ -3080,9 +3370,10 @@ local function append_holders(reply, object, limit)
   reply[#reply + 1] = #rows / 2
   for i = 1, #rows, 2 do
     local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots'))
+      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots', 'listed'))
     t[5], t[6] = t[12] or t[5], t[13] or t[6]
-    t[11] = t[11] and table.concat(membership.list(lease_key(object, rows[i])), '\n')
+    local lease = (t[11] or t[15]) and membership.read(object, rows[i])
+    t[11] = lease and table.concat(membership.list(lease), '\n')
     append(reply, {rows[i], rows[i + 1]})
     t[12] = t[14]
     for field = 1, 12 do
@@ -3225,11 +3516,13 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
+local acquires = lib.acquires.acquires
 local has_contender = lib.contenders.has_contender
 local is_uninvited, pod_fields = lib.guests.is_uninvited, lib.guests.pod_fields
 local record, wake = lib.journal.record, lib.journal.wake
 local moment_for, set_expiry, set_permits, ttl_for = lib.leases.moment_for, lib.leases.set_expiry,
   lib.leases.set_permits, lib.leases.ttl_for
+local client_of = lib.member_lists.client_of
 local membership = lib.membership.membership
 local alive_key, is_parked, request_key = lib.names.alive_key, lib.names.is_parked, lib.names.request_key
 local newest = lib.newest.newest
@@ -3265,14 +3558,34 @@ local function is_of_predecessor(ask, lease)
   return lease and lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
     and call('PTTL', alive_key(lease.uid)) > 0
 end
-local function is_alone(ask, lease)
-  local is_successor = lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
-  return lease.member and (lease.member == ask.member or is_successor
-    or lease.claimed and (lease.request == ask.id or is_parked(lease.request)))
+local function is_successor(ask, lease)
+  if not lease.only_client then
+    return false
+  end
+  return lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
+    or lease.claimed and (lease.request == ask.id or is_parked(lease.request))
+    or ask.ended and not lease.adopted
+    and string.find('\n' .. ask.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
+end
+local function predecessors_of(ask)
+  local client, names = client_of(ask.member), {}
+  if ask.ended or client == ask.member then
+    return nil
+  end
+  for _, item in ipairs(ask.items) do
+    local lease = item.lease
+    if lease.only_client and lease.only_client ~= client and not lease.claimed and not is_successor(ask, lease) then
+      names[#names + 1] = lease.only_client
+    end
+  end
+  return names[1] and table.concat(names, '\n')
+end
+local function may_shrink(ask, lease)
+  return is_successor(ask, lease) or lease.only_client == client_of(ask.member) and not ask.block
 end
 local function growth(ask, item)
   local more = item.permits - item.lease.permits
-  local is_covered = more < 0 and not is_alone(ask, item.lease) and (ask.hold or not is_fixed(item.object))
+  local is_covered = more < 0 and not may_shrink(ask, item.lease) and (ask.hold or not is_fixed(item.object))
   return is_covered and 0 or more
 end
 local function objection(ask, item)
@@ -3294,11 +3607,18 @@ local function objection(ask, item)
 end
 local function take_over(ask, lease, moment)
   set_expiry(lease.object, lease.holder, moment)
-  if ask.uid ~= '' then -- this may be a later pod of the same name; the lease must not end with the earlier one
+  if lease.listed then
+    acquires.clear(lease)
+    call('HDEL', lease.key, 'listed')
+  end
+  if ask.uid ~= '' or lease.only_member ~= ask.member then -- the lease must not end with an earlier pod
     local pod, uid = pod_fields(ask.holder)
-    call('HSET', lease.key, pod, ask.pod, uid, ask.uid, 'node', ask.node)
-  elseif lease.member ~= ask.member then
     call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
+    for field, value in pairs({[pod] = ask.pod, [uid] = ask.uid, node = ask.node}) do
+      if value ~= '' then
+        call('HSET', lease.key, field, value)
+      end
+    end
   end
   if ask.client ~= (lease.client or '') then
     call('HSET', lease.key, 'client', ask.client)
@@ -3319,17 +3639,21 @@ local function keep_one(ask, item)
   end
   if more ~= 0 then
     set_permits(object, lease.holder, item.permits, lease.permits)
-    call('HSET', lease.key, 'permits', text(item.permits))
+    membership.set(lease, 'permits', text(item.permits))
     record(object, 'resized', ask.holder, lease.token, text(item.permits), '')
   end
-  if is_alone(ask, lease) then
+  if lease.only_member == ask.member or is_successor(ask, lease) then
     take_over(ask, lease, moment_for(ask, object))
   elseif membership.renew(lease, ask.member, moment_for(ask, object)) then
     record(object, 'joined', ask.holder, lease.token, '', ask.pod)
   end
-  call('HSET', lease.key, 'ttl', text(lease.ttl))
+  membership.set(lease, 'ttl', text(lease.ttl))
 end
 local function keep_all(ask)
+  ask.predecessors = predecessors_of(ask)
+  if ask.predecessors then
+    return 'held'
+  end
   for _, item in ipairs(ask.items) do
     local code = objection(ask, item)
     if code then
@@ -3354,7 +3678,7 @@ do
 local pod_fields = lib.guests.pod_fields
 local note_awaited, record, wake = lib.journal.note_awaited, lib.journal.record, lib.journal.wake
 local key_lists = lib.key_lists.key_lists
-local MEMBER, is_crowded = lib.member_lists.MEMBER, lib.member_lists.is_crowded
+local MEMBER, MEMBERS_LIMIT = lib.member_lists.MEMBER, lib.member_lists.MEMBERS_LIMIT
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib.names.is_parked, lib.names.lease_key,
   lib.names.request_key, lib.names.sequence_key, lib.names.wake_key
 local entry_of, object_named, terms_of = lib.permits.entry_of, lib.permits.object_named, lib.permits.terms_of
@@ -3500,8 +3824,8 @@ local function follow(ask, leader, object)
   if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
     take_place(ask, object, leader.id)
     return nil
-  elseif is_crowded(key, ask.id, function(follower) return not read_request(follower.name) end) then
-    return 'crowded'
+  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. ask.id) then
+    return 'probing' -- it asks again until its holder has the lease
   end
   ask.seq, ask.since, ask.aged = leader.seq, leader.since, leader.aged
   keep_request(ask)
@@ -3683,6 +4007,7 @@ local shares = lib.shares.shares
 local acquire_shortcut = lib.shortcuts.acquire_shortcut
 local serve = lib.turns.serve
 local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to stop
+local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
 local function open_items(asked)
   for _, item in ipairs(asked.items) do
     item.object = object_named(item.id, MAKES)
@@ -3693,7 +4018,7 @@ local function read_pairs(asked)
     local name = ARGV[i - 1]
     if name == 'time' or name == 'hold' then
       asked[name] = whole(i, name, 0)
-    elseif name == 'client' or name == 'work' or name == 'installation' then
+    elseif TEXT_OPTIONS[name] then
       asked[name] = ARGV[i]
     else
       asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
@@ -4011,6 +4336,8 @@ operation('permit_acquire', GROWS, function()
   finish()
   if code == 'granted' then
     return granted(asked, object)
+  elseif code == 'held' then
+    return {code, -1, asked.predecessors}
   end
   local rank = code == 'queued' and call('ZRANK', object.queue, entry_of(object, asked)) or 0
   next_change = next_change or look_again(object, rank)
@@ -4042,16 +4369,23 @@ local pass_place = lib.enqueue.pass_place
 local finish = lib.finish.finish
 local record = lib.journal.record
 local key_lists = lib.key_lists.key_lists
+local membership = lib.membership.membership
 local lease_key, request_key, wake_key = lib.names.lease_key, lib.names.request_key, lib.names.wake_key
 local check_count, entry_of, object_named, object_of_key, return_lease = lib.permits.check_count,
   lib.permits.entry_of, lib.permits.object_named, lib.permits.object_of_key, lib.permits.return_lease
 local leave_queue = lib.requests.leave_queue
-local function withdraw(object, request, caller, reason)
+local function withdraw(object, request, caller, reason, member)
   local holder = entry_of(object, {id = request, holder = caller})
   local held = call('ZSCORE', object.leases, holder)
   if held and call('HGET', lease_key(object, holder), 'request') == request then
     return_lease(object, holder)
     record(object, 'returned', caller, '', '', reason)
+  elseif held and member then
+    local lease = membership.read(object, holder)
+    membership.note_left(object, holder, member)
+    if lease and not membership.leave(lease, member) then
+      record(object, 'returned', caller, '', '', reason)
+    end
   end
   if call('HGET', object.waiting, holder) == request then
     leave_queue(object, holder)
@@ -4063,14 +4397,16 @@ local function withdraw(object, request, caller, reason)
 end
 operation('permit_cancel', FREES, function()
   local request, holder, reason = ARGV[1], ARGV[2], ARGV[3]
-  check_count(#ARGV - 2)
+  local member = #ARGV > 4 and ARGV[#ARGV - 1] == 'member' and ARGV[#ARGV]
+  local last = member and #ARGV - 2 or #ARGV
+  check_count(last - 2)
   object_of_key()
-  for i = 4, #ARGV do
+  for i = 4, last do
     object_named(ARGV[i])
   end
   pass_place(request)
   for _, object in ipairs(OBJECTS) do
-    withdraw(object, request, holder, reason)
+    withdraw(object, request, holder, reason, member)
     key_lists.unwant(object, request)
   end
   call('UNLINK', request_key(request), wake_key(request))
@@ -4383,8 +4719,9 @@ local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
 local keys = lib.keys.keys
 local add_lease, moment_after, set_permits = lib.leases.add_lease, lib.leases.moment_after,
   lib.leases.set_permits
-local MEMBER, MEMBERS_LIMIT, member_name = lib.member_lists.MEMBER, lib.member_lists.MEMBERS_LIMIT,
-  lib.member_lists.member_name
+local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib.member_lists.MEMBER, lib.member_lists.MEMBERS_LIMIT,
+  lib.member_lists.client_of, lib.member_lists.member_name
+local membership = lib.membership.membership
 local lease_key = lib.names.lease_key
 local pauses = lib.pauses.pauses
 local in_use, lifecycle, object_for = lib.permits.in_use, lib.permits.lifecycle, lib.permits.object_for
@@ -4410,8 +4747,11 @@ local function read_arguments()
   return lost
 end
 local function was_released(object, lease, member)
-  local tombstone = 'released/' .. lease.holder .. (member and '\n' .. member or '')
-  return (tonumber(recall(object, tombstone) or '') or 0) >= lease.since
+  if not member then
+    return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= lease.since
+  end
+  return membership.left_at(object, lease.holder, member) >= lease.since
+    or membership.left_at(object, lease.holder, client_of(member)) >= lease.since
 end
 local function is_in_use(object, lease)
   if was_released(object, lease) then
@@ -4419,7 +4759,7 @@ local function is_in_use(object, lease)
   elseif lease.members == '' and not lease.hold then
     return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
   end
-  lease.left = {}
+  lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, '', '', '', '' -- a shared lease names no pod
   for member in string.gmatch(lease.members, '[^\n]+') do
     if #lease.left == MEMBERS_LIMIT then
       break

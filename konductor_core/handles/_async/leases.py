@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Self
 
 from konductor_core.errors import KonductorError, LeaseLost
 from konductor_core.handles.async_lease import AsyncLease, even_if_interrupted
-from konductor_core.handles.blocks import note_block
 from konductor_core.handles.holding import Holdings
 
 if TYPE_CHECKING:
@@ -40,10 +39,10 @@ class AsyncLeases(Holdings[AsyncLease]):
         *,
         renewing: bool,
         on_lost: Callable[[AsyncLease], object] | None,
-        scoped: bool = False,
+        scoped: bool = False,  # noqa: ARG003 - a release has had it
     ) -> Self:
-        """Return the leases of these holds, with `renewing` renewed in the background."""
-        leases = cls([AsyncLease(driver, hold, renewing=renewing, on_lost=on_lost, scoped=scoped) for hold in holds])
+        """Return the leases of these holds, with `renewing` renewed in the background. `scoped` is ignored."""
+        leases = cls([AsyncLease(driver, hold, renewing=renewing, on_lost=on_lost) for hold in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
         return leases
@@ -95,8 +94,6 @@ class AsyncLeases(Holdings[AsyncLease]):
         return outcomes
 
     async def __aenter__(self) -> Self:
-        for lease in self:
-            note_block(lease._hold)  # noqa: SLF001 - our own
         return self
 
     @even_if_interrupted

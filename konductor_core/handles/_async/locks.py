@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from konductor_core import models
-from konductor_core.errors import Unavailable
 from konductor_core.handles._async.pauses import AsyncPausable
 from konductor_core.handles._async.permits import AsyncGuardedHandle, AsyncPermitHandle
 from konductor_core.handles.async_lease import AsyncGuard, acquiring, serve_until_lost
@@ -102,7 +100,7 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
         arguments and the errors are those of `AsyncSemaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
         """
-        return await self._take(1, ttl, timeout, 0, options)
+        return await self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0)
 
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock the mutex, and return whether it was held, expired or not held. Raises `NotFound`."""
@@ -127,7 +125,7 @@ class AsyncRWMutex(AsyncLockHandle, AsyncPausable):
         New readers queue behind a waiting writer. The other arguments and the errors are those of
         `AsyncSemaphore.acquire`. Raises `Denied` for a holder that has the lock for writing.
         """
-        return await self._take(MODE_PERMITS["read"], ttl, timeout, 0, options)
+        return await self._take(options, permits=MODE_PERMITS["read"], ttl=ttl, timeout=timeout, priority=0)
 
     @acquiring
     async def write(
@@ -137,7 +135,7 @@ class AsyncRWMutex(AsyncLockHandle, AsyncPausable):
 
         Raises `Denied` for a holder that has the lock for reading: no lock is upgraded.
         """
-        return await self._take(MODE_PERMITS["write"], ttl, timeout, 0, options)
+        return await self._take(options, permits=MODE_PERMITS["write"], ttl=ttl, timeout=timeout, priority=0)
 
     async def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock, and return whether the lock was held, expired or not held. Raises `NotFound`."""
@@ -149,11 +147,11 @@ class AsyncRWMutex(AsyncLockHandle, AsyncPausable):
 
     def read_guard(self, **options: Unpack[AsyncGuardOptions]) -> AsyncGuard:
         """Return a context manager and decorator that holds a renewed lock for reading. Arguments as for `read`."""
-        return AsyncGuard(self.read, options)
+        return AsyncGuard(self._take_for_block, {**options, "permits": MODE_PERMITS["read"]})
 
     def write_guard(self, **options: Unpack[AsyncGuardOptions]) -> AsyncGuard:
         """Return a context manager and decorator that holds a renewed lock for writing. Arguments as for `write`."""
-        return AsyncGuard(self.write, options)
+        return AsyncGuard(self._take_for_block, {**options, "permits": MODE_PERMITS["write"]})
 
 
 class AsyncNamedLease(AsyncLockHandle, AsyncGuardedHandle):
@@ -174,7 +172,7 @@ class AsyncNamedLease(AsyncLockHandle, AsyncGuardedHandle):
         If this holder already has it, its TTL is renewed and the token stays the same. The other arguments and the
         errors are those of `AsyncSemaphore.acquire`.
         """
-        return await self._take(1, ttl, timeout, priority, options)
+        return await self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=priority)
 
     async def lead(
         self,
@@ -200,8 +198,10 @@ class AsyncNamedLease(AsyncLockHandle, AsyncGuardedHandle):
             try:
                 result = await serve_until_lost(serve, lease)
             finally:
-                with suppress(Unavailable):  # the TTL ends it
-                    await lease.release()
+                try:
+                    await lease._end_block()  # noqa: SLF001 - our own
+                finally:
+                    await lease._end_block()  # noqa: SLF001 - a signal's exception may have come before that began
             if not lease.lost.is_set():
                 return cast("T", result)
 

@@ -10,7 +10,6 @@ from konductor_core import flows
 from konductor_core.errors import AlreadyDone, KonductorError
 from konductor_core.handles._async.locks import AsyncLockHandle
 from konductor_core.handles.async_lease import AsyncLease, acquiring, check_callback, even_if_interrupted
-from konductor_core.handles.blocks import is_last_block
 from konductor_core.values.durations import timeout_ms
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import TEXT_MAX, check_text
@@ -61,7 +60,6 @@ class AsyncRun(AsyncLease):
 
     @even_if_interrupted
     async def __aexit__(self, kind: type[BaseException] | None, *error: object) -> None:
-        is_last_block(self._hold)  # a run ends with its first block
         if self._released or not self.is_ours:
             return
         if kind is None:
@@ -87,7 +85,9 @@ class AsyncOnce(AsyncLockHandle):
         A `timeout` of 0 tries once. Raises `AlreadyDone`. The other arguments and errors are those of
         `AsyncSemaphore.acquire`.
         """
-        run = await self._use(lambda _: self._take(1, ttl, timeout, 0, options), timeout_ms(timeout))
+        run = await self._use(
+            lambda _: self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0), timeout_ms(timeout)
+        )
         return run  # type: ignore[return-value]  # noqa: RET504 - during `cast`, a signal's exception could drop it
 
     async def run(
@@ -107,13 +107,17 @@ class AsyncOnce(AsyncLockHandle):
         check_callback(function, "function")
         run = None
         try:
-            async with self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress) as run:
+            run = await self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress)
+            async with run:
                 value = await function()
                 await run.complete(value[:TEXT_MAX] if isinstance(value, str) else "")
                 return value
         except AlreadyDone:
             if run is not None:
                 raise
+        finally:
+            if run is not None:
+                await run._end_block()  # noqa: SLF001 - our own
         return None
 
     async def complete(self, holder: str | None = None, token: int | None = None, *, result: str = "") -> Completed:

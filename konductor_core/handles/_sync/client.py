@@ -12,7 +12,7 @@ from konductor_core.drivers.clients import THREADS, describe
 from konductor_core.errors import InvalidInput
 from konductor_core.handles import _sync as handles
 from konductor_core.handles.caller import Caller
-from konductor_core.handles.lease import check_callback, is_for_block
+from konductor_core.handles.lease import check_callback
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import amount_of, leased_object
@@ -54,7 +54,8 @@ class Konductor:
     Without a `holder`, each lease gets a holder of its own. `run` is the key of keyed objects that open (barriers, wait
     groups, gates and onces), where none is named. `credential_provider` is one as redis-py has them:
     each new connection asks it for user name and password. `call_timeout` limits each call to Redis, with its
-    retries. Raises `InvalidInput`.
+    retries. With `holder_takeover`, a release ends a lease also for other processes that have acquired it under the
+    same holder; with False, it leaves the lease to them without a warning. Raises `InvalidInput`.
     """
 
     def __init__(
@@ -67,6 +68,7 @@ class Konductor:
         settings: Settings | None = None,
         credential_provider: CredentialProvider | None = None,
         call_timeout: Duration | None = None,
+        holder_takeover: bool | None = None,
     ) -> None:
         client = None if url is None or isinstance(url, str) else describe(url, THREADS)
         if settings is None:
@@ -84,6 +86,8 @@ class Konductor:
             settings = settings._replace(namespace=check_namespace(namespace))
         if run is not None:
             settings = settings._replace(run=_key(run, "run"))
+        if holder_takeover is not None:
+            settings = settings._replace(holder_takeover=holder_takeover)
         self.settings = settings
         self.driver = Driver(self.settings, credential_provider, client)
         self._caller = Caller.of(self.settings, holder)
@@ -108,7 +112,7 @@ class Konductor:
         That is for Konductor's own programs, which hold a lease from one process to the next.
         """
         other = copy(self)
-        other._caller = self._caller._replace(client="", **terms)  # noqa: SLF001 - our own
+        other._caller = self._caller._replace(client="", sharing=None, **terms)  # noqa: SLF001 - our own
         return other
 
     def _handle(self, handle: type[H], name: str, key: str | int | None) -> H:
@@ -191,10 +195,9 @@ class Konductor:
             raise InvalidInput(f"an object is named twice in {', '.join(sorted(amounts))}: name each once")
         objects, counts = tuple(permits), tuple(permits.values())
         request = self._caller.request(objects, counts, ttl, priority, holder, force=force)
-        scoped = renew and is_for_block()
         return self.driver.run_into(
             flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist),
-            lambda holds: handles.leases.Leases.of(self.driver, holds, renewing=renew, on_lost=on_lost, scoped=scoped),
+            lambda holds: handles.leases.Leases.of(self.driver, holds, renewing=renew, on_lost=on_lost),
             on_progress,
         )
 

@@ -8,7 +8,6 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Self
 
 from konductor_core.errors import KonductorError, LeaseLost
-from konductor_core.handles.blocks import note_block
 from konductor_core.handles.holding import Holdings
 from konductor_core.handles.lease import Lease, even_if_interrupted
 
@@ -41,10 +40,10 @@ class Leases(Holdings[Lease]):
         *,
         renewing: bool,
         on_lost: Callable[[Lease], object] | None,
-        scoped: bool = False,
+        scoped: bool = False,  # noqa: ARG003 - a release has had it
     ) -> Self:
-        """Return the leases of these holds, with `renewing` renewed in the background."""
-        leases = cls([Lease(driver, hold, renewing=renewing, on_lost=on_lost, scoped=scoped) for hold in holds])
+        """Return the leases of these holds, with `renewing` renewed in the background. `scoped` is ignored."""
+        leases = cls([Lease(driver, hold, renewing=renewing, on_lost=on_lost) for hold in holds])
         for lease in leases:
             lease._group_lost = leases._lost  # noqa: SLF001 - our own
         return leases
@@ -96,8 +95,6 @@ class Leases(Holdings[Lease]):
         return outcomes
 
     def __enter__(self) -> Self:
-        for lease in self:
-            note_block(lease._hold)  # noqa: SLF001 - our own
         return self
 
     @even_if_interrupted

@@ -3,11 +3,9 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from konductor_core import models
-from konductor_core.errors import Unavailable
 from konductor_core.handles._sync.pauses import Pausable
 from konductor_core.handles._sync.permits import GuardedHandle, PermitHandle
 from konductor_core.handles.caller import keying, lease_ttl_ms
@@ -102,7 +100,7 @@ class Mutex(LockHandle, GuardedHandle):
         Waiters are served in arrival order. If this holder already has the lock, its TTL is renewed. The other
         arguments and the errors are those of `Semaphore.acquire`. Raises `Superseded` as `on_conflict` asks.
         """
-        return self._take(1, ttl, timeout, 0, options)
+        return self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0)
 
     def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock the mutex, and return whether it was held, expired or not held. Raises `NotFound`."""
@@ -126,7 +124,7 @@ class RWMutex(LockHandle, Pausable):
         New readers queue behind a waiting writer. The other arguments and the errors are those of
         `Semaphore.acquire`. Raises `Denied` for a holder that has the lock for writing.
         """
-        return self._take(MODE_PERMITS["read"], ttl, timeout, 0, options)
+        return self._take(options, permits=MODE_PERMITS["read"], ttl=ttl, timeout=timeout, priority=0)
 
     def write(
         self, ttl: Duration | None = None, timeout: Duration | None = None, **options: Unpack[AcquireOptions]
@@ -135,7 +133,7 @@ class RWMutex(LockHandle, Pausable):
 
         Raises `Denied` for a holder that has the lock for reading: no lock is upgraded.
         """
-        return self._take(MODE_PERMITS["write"], ttl, timeout, 0, options)
+        return self._take(options, permits=MODE_PERMITS["write"], ttl=ttl, timeout=timeout, priority=0)
 
     def unlock(self, holder: str | None = None, token: int | None = None) -> Released:
         """Unlock, and return whether the lock was held, expired or not held. Raises `NotFound`."""
@@ -147,11 +145,11 @@ class RWMutex(LockHandle, Pausable):
 
     def read_guard(self, **options: Unpack[GuardOptions]) -> Guard:
         """Return a context manager and decorator that holds a renewed lock for reading. Arguments as for `read`."""
-        return Guard(self.read, options)
+        return Guard(self._take_for_block, {**options, "permits": MODE_PERMITS["read"]})
 
     def write_guard(self, **options: Unpack[GuardOptions]) -> Guard:
         """Return a context manager and decorator that holds a renewed lock for writing. Arguments as for `write`."""
-        return Guard(self.write, options)
+        return Guard(self._take_for_block, {**options, "permits": MODE_PERMITS["write"]})
 
 
 class NamedLease(LockHandle, GuardedHandle):
@@ -171,7 +169,7 @@ class NamedLease(LockHandle, GuardedHandle):
         If this holder already has it, its TTL is renewed and the token stays the same. The other arguments and the
         errors are those of `Semaphore.acquire`.
         """
-        return self._take(1, ttl, timeout, priority, options)
+        return self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=priority)
 
     def lead(
         self,
@@ -197,8 +195,10 @@ class NamedLease(LockHandle, GuardedHandle):
             try:
                 result = serve_until_lost(serve, lease)
             finally:
-                with suppress(Unavailable):  # the TTL ends it
-                    lease.release()
+                try:
+                    lease._end_block()  # noqa: SLF001 - our own
+                finally:
+                    lease._end_block()  # noqa: SLF001 - a signal's exception may have come before that began
             if not lease.lost.is_set():
                 return cast("T", result)
 

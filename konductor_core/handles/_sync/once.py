@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from konductor_core import flows
 from konductor_core.errors import AlreadyDone, KonductorError
 from konductor_core.handles._sync.locks import LockHandle
-from konductor_core.handles.blocks import is_last_block
 from konductor_core.handles.lease import Lease, check_callback, even_if_interrupted
 from konductor_core.values.durations import timeout_ms
 from konductor_core.values.identity import Kind
@@ -60,7 +59,6 @@ class Run(Lease):
 
     @even_if_interrupted
     def __exit__(self, kind: type[BaseException] | None, *error: object) -> None:
-        is_last_block(self._hold)  # a run ends with its first block
         if self._released or not self.is_ours:
             return
         if kind is None:
@@ -85,7 +83,9 @@ class Once(LockHandle):
         A `timeout` of 0 tries once. Raises `AlreadyDone`. The other arguments and errors are those of
         `Semaphore.acquire`.
         """
-        run = self._use(lambda _: self._take(1, ttl, timeout, 0, options), timeout_ms(timeout))
+        run = self._use(
+            lambda _: self._take(options, permits=1, ttl=ttl, timeout=timeout, priority=0), timeout_ms(timeout)
+        )
         return run  # type: ignore[return-value]  # noqa: RET504 - during `cast`, a signal's exception could drop it
 
     def run(
@@ -105,13 +105,17 @@ class Once(LockHandle):
         check_callback(function, "function")
         run = None
         try:
-            with self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress) as run:
+            run = self.begin(ttl, timeout, holder=holder, renew=True, on_progress=on_progress)
+            with run:
                 value = function()
                 run.complete(value[:TEXT_MAX] if isinstance(value, str) else "")
                 return value
         except AlreadyDone:
             if run is not None:
                 raise
+        finally:
+            if run is not None:
+                run._end_block()  # noqa: SLF001 - our own
         return None
 
     def complete(self, holder: str | None = None, token: int | None = None, *, result: str = "") -> Completed:

@@ -18,7 +18,6 @@ from konductor_core.handles.lease import (
     Lease,
     check_callback,
     confirms_itself,
-    is_for_block,
 )
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import limit_ms, timeout_ms, to_ms
@@ -96,21 +95,23 @@ class PermitHandle(Handle):
         )  # fmt: skip
         return self._driver.run_into(flow, lease, on_progress)
 
-    def _take(
-        self, permits: int, ttl: Duration | None, timeout: Duration | None, priority: int, options: Mapping[str, Any]
-    ) -> Lease:
-        """Do what `take(..., **options)` does. After a call with `**`, a signal's exception could drop the lease."""
+    def _take(self, options: Mapping[str, Any], **terms: Any) -> Lease:  # noqa: ANN401 - those of `take`
+        """Do what `take(**terms, **options)` does. After a call with `**`, a signal could drop the lease."""
         others = {**options}
         on_progress = others.pop("on_progress", None)
-        flow, lease = self._acquisition(permits, ttl, timeout, priority, **others)
+        flow, lease = self._acquisition(**terms, **others)
         return self._driver.run_into(flow, lease, on_progress)
+
+    def _take_for_block(self, options: Mapping[str, Any]) -> Lease:
+        """Acquire the lease of a block, with the options of a guard."""
+        return self._take({"renew": True, **options}, for_block=True)
 
     def _acquisition(
         self,
-        permits: int,
-        ttl: Duration | None,
-        timeout: Duration | None,
-        priority: int,
+        permits: int = 1,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        priority: int = 0,
         *,
         holder: str | None = None,
         renew: bool = False,
@@ -118,16 +119,19 @@ class PermitHandle(Handle):
         force: bool = False,
         on_lost: Callable[[Lease], object] | None = None,
         early: float = 0.0,
+        for_block: bool = False,
     ) -> tuple[Flow[list[Hold]], Callable[[list[Hold]], Lease]]:
         """Return the flow of a request, and the function that makes a lease of its grant."""
         check_callback(on_lost, "on_lost")
-        driver, scoped = self._driver, renew and is_for_block()
+        driver = self._driver
         request = self._caller.request((self._found or self._keys,), (permits,), ttl, priority, holder, force=force)
+        if for_block:
+            request.keep_permits()
         request.claims = self._claims and driver.claims and not early
         request.claims &= confirms_itself(renewing=bool(renew))
         return (
             flows.permits.acquire(request, timeout_ms(timeout), must_exist=must_exist),
-            lambda holds: self._lease(driver, holds[0], renewing=renew, on_lost=on_lost, early=early, scoped=scoped),
+            lambda holds: self._lease(driver, holds[0], renewing=renew, on_lost=on_lost, early=early),
         )
 
     def holder_name(self, name: str | None = None) -> str:
@@ -194,10 +198,10 @@ class GuardedHandle(PermitHandle, Pausable, Guarded):
 
     def guard(self, **options: Unpack[GuardOptions]) -> Guard:
         """Return a context manager and decorator that holds a renewed lease. Arguments as for `acquire`, or `lock`."""
-        return Guard(getattr(self, "lock" if self.kind is Kind.MUTEX else "acquire"), options)
+        return Guard(self._take_for_block, options)
 
-    def _lease_for_block(self) -> Any:  # noqa: ANN401 - what the method returns
-        return getattr(self, "lock" if self.kind is Kind.MUTEX else "acquire")(renew=True)
+    def _lease_for_block(self) -> Lease:
+        return self._take_for_block({})
 
 
 class Semaphore(GuardedHandle):

@@ -1,0 +1,67 @@
+"""How a client treats the other clients that hold a lease under its holder's name.
+
+Redis has the process and the container of each client. One that has provably ended gives way to a client that resumes
+its lease. Any other keeps its share, unless the setting `holder_takeover` is on.
+"""
+
+from __future__ import annotations
+
+import os
+from functools import cache
+from typing import NamedTuple
+
+from konductor_core.settings import callers
+from konductor_core.values import process
+from konductor_core.values.members import split_member
+
+__all__ = ["SharingPolicy", "acquire_name"]
+
+
+@cache
+def _this_process() -> str:
+    return f"{callers.this()}.{process.container_start()}"
+
+
+os.register_at_fork(after_in_child=_this_process.cache_clear)
+
+
+def acquire_name(client: str, request: str) -> str:
+    """Return the field `client` of an acquire's member: `<client>.<process>.<container>/<acquire>`."""
+    return f"{client}.{_this_process()}/{request[:10]}"
+
+
+class SharingPolicy(NamedTuple):
+    """The setting `holder_takeover` of a client, and the uid of its pod."""
+
+    holder_takeover: bool | None
+    pod_uid: str
+
+    def gives_way(self, client: str) -> bool:
+        """Return whether another client, by its name in Redis, loses its share of a lease to this one."""
+        if self.holder_takeover:
+            return True
+        fields = split_member(client)
+        parts = fields.get("client", "").split(".")
+        if len(parts) != 3:
+            return False  # a pod, a command of koncli, or a client of an earlier release
+        _, its_process, its_container = parts
+        is_of_this_pod = bool(self.pod_uid) and fields["uid"] == self.pod_uid
+        return callers.has_ended(its_process) or (is_of_this_pod and _has_restarted(its_container))
+
+    def warn_kept(self, ref: str, holder: str) -> None:
+        """Log that a lease stays after its release, unless the program has said that it shares leases."""
+        import logging
+
+        if self.holder_takeover is None:
+            logging.getLogger("konductor_core").warning(
+                "%s stays held: another process or pod has acquired it as %s, and may still run. To end its share too, "
+                "set KONDUCTOR_HOLDER_TAKEOVER=true (holder_takeover=True); to share the lease, set it to false",
+                ref,
+                holder,
+            )
+
+
+def _has_restarted(start: str) -> bool:
+    """Return whether this process runs in another start of that container. The kubelet runs one at a time."""
+    own = process.container_start()
+    return start != own and start.partition(":")[0] == own.partition(":")[0]
