@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_78cbbc1ab3"
+NAME: Final = "konductor_75d0c68282"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

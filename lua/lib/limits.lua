@@ -1,6 +1,7 @@
 -- The number of permits of an object. Functions of earlier releases know neither slots nor pauses, and must grant
 -- nothing of an object that has them. So its field `permits` is 0, and `limit` has the number. If `permits` is not 0
--- beside a `limit`, an earlier release has defined the object since: that number counts, and the slots are gone.
+-- beside a `limit`, an earlier release has defined the object since: that number counts, and the slots are gone. A
+-- pause stays, but earlier releases have ignored it until now, and its reason says so.
 
 --@import journal: set
 --@import keys: keys
@@ -24,6 +25,7 @@ end
 function limits.load(object, limit, paused)
   object.inherited = object.parent and read_parent(object)
   object.limit, object.is_hidden = limit, limit and object.permits == 0
+  object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
     object.permits = tonumber(limit) or 0
     slots.load(object, unpack(weigh(call('HMGET', object.meta, 'slots', 'idle'))))
@@ -35,6 +37,8 @@ end
 function limits.save(object)
   if not object.own_pause then
     pauses.remove(object)
+  elseif object.was_exposed then
+    pauses.note_gap(object)
   end
   local limit = (object.slots or object.pause) and text(object.permits) or false
   if object.slots then

@@ -4,6 +4,8 @@
 --@import journal: record
 --@export pauses
 
+local GAP = '(a client of an earlier release has defined the object during this pause, and may have got leases)'
+
 local pauses = {}
 
 -- Returns a stored pause, or nil if there is none or it has ended.
@@ -27,6 +29,13 @@ function pauses.begin(object, stored)
     pauses.load(object, stored)
     local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
     record(object, 'paused', '', '', '', who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason)
+  end
+end
+
+-- Tells people, in the reason of an object's own pause and in its history, that the pause has had a gap.
+function pauses.note_gap(object)
+  if not string.find(object.paused, GAP, 1, true) then
+    pauses.begin(object, object.paused .. (string.sub(object.paused, -1) == '\n' and '' or ' ') .. GAP)
   end
 end
 

@@ -1,5 +1,5 @@
-#!lua name=konductor_78cbbc1ab3
-local LIBRARY = 'konductor_78cbbc1ab3'
+#!lua name=konductor_75d0c68282
+local LIBRARY = 'konductor_75d0c68282'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1092,6 +1092,7 @@ end)
 end
 do
 local record = lib.journal.record
+local GAP = '(a client of an earlier release has defined the object during this pause, and may have got leases)'
 local pauses = {}
 function pauses.parse(stored)
   local ends = stored and score_of(string.match(stored, '^%S*'))
@@ -1109,6 +1110,11 @@ function pauses.begin(object, stored)
     pauses.load(object, stored)
     local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
     record(object, 'paused', '', '', '', who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason)
+  end
+end
+function pauses.note_gap(object)
+  if not string.find(object.paused, GAP, 1, true) then
+    pauses.begin(object, object.paused .. (string.sub(object.paused, -1) == '\n' and '' or ' ') .. GAP)
   end
 end
 function pauses.remove(object, who)
@@ -1208,6 +1214,7 @@ end
 function limits.load(object, limit, paused)
   object.inherited = object.parent and read_parent(object)
   object.limit, object.is_hidden = limit, limit and object.permits == 0
+  object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
     object.permits = tonumber(limit) or 0
     slots.load(object, unpack(weigh(call('HMGET', object.meta, 'slots', 'idle'))))
@@ -1217,6 +1224,8 @@ end
 function limits.save(object)
   if not object.own_pause then
     pauses.remove(object)
+  elseif object.was_exposed then
+    pauses.note_gap(object)
   end
   local limit = (object.slots or object.pause) and text(object.permits) or false
   if object.slots then
