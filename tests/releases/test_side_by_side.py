@@ -94,6 +94,7 @@ def test_the_manual_tells_the_builds_apart_by_their_koncli_and_their_crd(release
     assert said.splitlines() == [build] * 2
 
 
+@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD], indirect=True)
 def test_an_old_client_gets_no_slot_and_its_wait_ends(past, server, tmp_path):
     with koncli(server.url, past, tmp_path) as old:
         dbs = old.k.semaphore("dbs")
@@ -120,6 +121,19 @@ def test_an_old_client_grants_nothing_during_a_pause(past, server, tmp_path):
         assert (mutex.status().holders, mutex.status().waiting) == ((), 1)
         mutex.resume()
         assert waiting.end().code == 0
+
+
+@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD], indirect=True)
+def test_the_status_says_that_an_old_client_has_defined_a_paused_object(past, server, tmp_path):
+    with koncli(server.url, past, tmp_path) as old:
+        db = old.k.semaphore("db")
+        db.define(2)
+        db.pause(reason="backup")
+        assert old.start("semaphore", "create", "db", "--permits", "2").end().code == 0
+        assert old.start("semaphore", "acquire", "db", "--holder", "first").end().code == 0
+        (pause,) = db.status().pauses
+        assert pause.reason.startswith("backup (a client of an earlier release has defined")
+        assert old.start("semaphore", "acquire", "db", "--holder", "second").end().code == 4
 
 
 def test_a_pod_whose_release_no_controller_has_loaded_says_so(
