@@ -18,6 +18,7 @@ NAMES: Final = (
     "keys",
     "many_keys",
     "shared",
+    "members",
     "contended",
     "handover",
     "commands",

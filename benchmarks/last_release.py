@@ -23,13 +23,13 @@ PRESENT: Final = "the present code"
 
 
 @contextmanager
-def pythons() -> Iterator[dict[str, list[str]]]:
+def pythons(release: str = RELEASE) -> Iterator[dict[str, list[str]]]:
     """Yield for each version the command of a Python that imports it."""
-    parts = ("konductor_core", "koncli", "sidecar", "webhook")
-    archive = subprocess.check_output(["git", "archive", "--format=zip", RELEASE, *parts], cwd=ROOT)
+    parts = ("konductor_core", "koncli", "sidecar", "webhook", "deploy")
+    archive = subprocess.check_output(["git", "archive", "--format=zip", release, *parts], cwd=ROOT)
     with tempfile.TemporaryDirectory() as folder:
         zipfile.ZipFile(io.BytesIO(archive)).extractall(folder)
-        yield {PRESENT: _python(ROOT), RELEASE: _python(Path(folder))}
+        yield {PRESENT: _python(ROOT), release: _python(Path(folder))}
 
 
 def _python(root: Path) -> list[str]:

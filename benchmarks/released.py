@@ -9,11 +9,12 @@ from typing import Final
 
 from benchmarks.figures import Line, at_least, line, ratios
 from benchmarks.harness import NAMESPACE, Place, interleave
-from benchmarks.last_release import PRESENT, RELEASE, pythons
+from benchmarks.last_release import PRESENT, pythons
 
 __all__ = ["TITLE", "run"]
 
 TITLE: Final = "Acquire and release, beside the last release"
+RELEASE: Final = "d57fbae"
 PAIRS: Final = 100
 """Pairs in a round."""
 
@@ -36,7 +37,7 @@ for _ in sys.stdin:
 
 def run(place: Place) -> list[Line]:
     """Let a process of each version take turns, with hiredis and without, as in the images."""
-    with pythons() as commands:
+    with pythons(RELEASE) as commands:
         return [figure for parser in ("with", "without") for figure in _compare(place, commands, parser)]
 
 
@@ -54,7 +55,7 @@ def _compare(place: Place, commands: dict[str, list[str]], parser: str) -> list[
             f"speed of {PRESENT} / {RELEASE}, {parser} hiredis",
             ratios(seconds[RELEASE], seconds[PRESENT]),
             "",
-            at_least(0.9),
+            at_least(1),
         ),
     ]
 
