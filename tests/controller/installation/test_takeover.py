@@ -127,6 +127,10 @@ async def test_a_guest_keeps_its_access_whichever_namespace_comes_first(fresh_se
             await eventually(
                 lambda: "konductor.io/guests" in str(green.api.get_object(SECRETS, "warehouse", NAME)), "listed"
             )
+            guests = successor.connection_secrets._guests
+            await eventually(lambda: guests._secrets["warehouse"].guests, "its watch has shown that")
+            for _ in ("ends the inheritance", "looks for leases", "revokes"):
+                await guests._check()
             await lease.renew()
             await share(green, "etl")
 
