@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from koncli.execution import processes
 from koncli.execution.guardian import FORWARDED, Channel, become_guardian
+from konductor_core.settings import sharing
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import HEARTBEAT
 
@@ -88,6 +89,7 @@ class Keeper:
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         theirs.close()
+        sharing.work_in(pid)  # if koncli is killed, the command runs until the guardian has ended it
         return cls(ours, pid, say)
 
     @property

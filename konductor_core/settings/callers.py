@@ -21,7 +21,7 @@ from konductor_core.values.process import random_suffix, read
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["calling", "has_ended", "this", "thread_or_task"]
+__all__ = ["calling", "has_ended", "name_of", "this", "thread_or_task"]
 
 WRAPPERS: Final = {"doas", "flock", "runuser", "setsid", "su", "sudo", "time", "timeout", "uv", "xargs"}
 """Programs that run a command and wait for it. The caller is their parent process."""
@@ -48,7 +48,12 @@ class _Process(NamedTuple):
 
 def this() -> str:
     """Return the name of this process."""
-    return (_look(os.getpid()) or _Process(os.getpid(), 0, "", 0)).name
+    return name_of(os.getpid())
+
+
+def name_of(pid: int) -> str:
+    """Return the name of a running process."""
+    return (_look(pid) or _Process(pid, 0, "", 0)).name
 
 
 def thread_or_task() -> str:

@@ -7,27 +7,29 @@ its lease. Any other keeps its share, unless the setting `holder_takeover` is on
 from __future__ import annotations
 
 import os
-from functools import cache
 from typing import NamedTuple
 
 from konductor_core.settings import callers
 from konductor_core.values import process
 from konductor_core.values.members import split_member
 
-__all__ = ["SharingPolicy", "acquire_name"]
+__all__ = ["SharingPolicy", "acquire_name", "work_in"]
+
+_worker: dict[str, str] = {}
+"""Under "name", the process and the container whose end proves that the work under this process's leases has ended."""
+os.register_at_fork(after_in_child=_worker.clear)
 
 
-@cache
-def _this_process() -> str:
-    return f"{callers.this()}.{process.container_start()}"
-
-
-os.register_at_fork(after_in_child=_this_process.cache_clear)
+def work_in(pid: int) -> None:
+    """Let later acquires count as alive for as long as a process runs. By default that is this one."""
+    _worker["name"] = f"{callers.name_of(pid)}.{process.container_start()}"
 
 
 def acquire_name(client: str, request: str) -> str:
     """Return the field `client` of an acquire's member: `<client>.<process>.<container>/<acquire>`."""
-    return f"{client}.{_this_process()}/{request[:10]}"
+    if not _worker:
+        work_in(os.getpid())
+    return f"{client}.{_worker['name']}/{request[:10]}"
 
 
 class SharingPolicy(NamedTuple):
@@ -54,8 +56,8 @@ class SharingPolicy(NamedTuple):
 
         if self.holder_takeover is None:
             logging.getLogger("konductor_core").warning(
-                "%s stays held: another process or pod has acquired it as %s, and may still run. To end its share too, "
-                "set KONDUCTOR_HOLDER_TAKEOVER=true (holder_takeover=True); to share the lease, set it to false",
+                "%s stays held: another client or pod has acquired it as %s, and may still use it. To end its share "
+                "too, set KONDUCTOR_HOLDER_TAKEOVER=true (holder_takeover=True); to share the lease, set it to false",
                 ref,
                 holder,
             )

@@ -103,3 +103,18 @@ def test_a_command_that_exits_after_term_leaves_no_process(cli, tmp_path, send):
     assert running.process.wait(PATIENCE) == 143
     assert all(gone(pid) for pid in pids)
     assert noted(log).count("SIGTERM") == 3
+
+
+def test_a_killed_koncli_keeps_its_share_until_its_command_has_ended(cli, tmp_path):
+    cli.ok("mutex", "create", "m", "--ttl", "1h")
+    shared = ("exec", "--mutex", "m", "--holder", "job")
+    killed = cli.start(*shared, "--grace", "1m", *witness(tmp_path / "w", "ignore"))
+    (pid,) = started(tmp_path / "w")
+    os.kill(killed.process.pid, signal.SIGKILL)
+    until(lambda: "SIGTERM" in noted(tmp_path / "w"), "the guardian ends the command")
+    cli.ok(*shared, "--", "true")
+    is_held = cli.k.mutex("m").status().phase == "Locked"
+    os.kill(pid, signal.SIGKILL)
+    assert is_held
+    killed.end()  # the guardian has the same output
+    until(lambda: cli.ok(*shared, "--", "true") and cli.k.mutex("m").status().phase == "Unlocked", "it gives way")
