@@ -184,7 +184,7 @@ class AsyncLease(Holding):
 
         Under a named holder, this ends all acquires of its client. Returns `left` if another client keeps the lease.
         """
-        return await self._release(whole_client=True)
+        return await self._release(whole_client=not self._released)  # later acquires are not this lease's to end
 
     async def _release(self, *, whole_client: bool) -> Released:
         hold = self._hold

@@ -170,7 +170,7 @@ class Lease(Holding):
 
         Under a named holder, this ends all acquires of its client. Returns `left` if another client keeps the lease.
         """
-        return self._release(whole_client=True)
+        return self._release(whole_client=not self._released)  # later acquires are not this lease's to end
 
     def _release(self, *, whole_client: bool) -> Released:
         hold = self._hold

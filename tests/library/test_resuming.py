@@ -88,3 +88,17 @@ def test_an_earlier_start_of_the_same_container_has_ended(tmp_path, monkeypatch,
     (mounts := tmp_path / "mountinfo").write_text(f"9 8 0:1 {log} /dev/termination-log rw - ext4 /dev/sda rw\n")
     monkeypatch.setattr(process, "MOUNTINFO", str(mounts))
     assert SharingPolicy(None, "own").gives_way(f"{uid} node c.7-100-0.{start} pod") == has_ended
+
+
+@pytest.mark.parametrize("ended_by", ["its block", "release"])
+def test_a_lease_that_was_released_ends_no_other_acquire_of_its_client(k, any_server, ended_by):
+    k.mutex("m").define()
+    with Konductor(any_server.url, namespace="team", holder="loader", holder_takeover=False) as other:
+        kept, mutex = other.mutex("m").lock(holder="loader"), k.mutex("m")
+        with mutex.lock(holder="loader") as earlier:
+            if ended_by == "release":
+                earlier.release()
+        with mutex.lock(holder="loader"):
+            earlier.release()
+            kept.release()
+            assert mutex.status().phase == "Locked"
