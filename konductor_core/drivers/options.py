@@ -130,7 +130,8 @@ def packed(connection: Any, command: Words) -> Any:  # noqa: ANN401 - redis-py's
     hiredis gets only text, because it crashes if a signal's exception is raised while it converts a number.
     """
     if not _HIREDIS:
-        return connection.pack_command(*command)
+        # Bytes pass the first of those checks.
+        return connection.pack_command(*[f"{word}".encode(errors="backslashreplace") for word in command])
     words = tuple([f"{word}" for word in command])
     try:
         return (_HIREDIS.pack_command(words),)
