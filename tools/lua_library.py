@@ -54,6 +54,8 @@ _IMPORT: Final = re.compile(r"^--@import (\w+): (.+)$", re.MULTILINE)
 _EXPORT: Final = re.compile(r"^--@export (.+)$", re.MULTILINE)
 _CODE: Final = re.compile(rf"\b(?:{'|'.join(Code.__members__)})\b")
 _COMMENT: Final = re.compile(r"^ *(?:--.*)?\n", re.MULTILINE)
+_INDENTATION: Final = re.compile(r"^ +", re.MULTILINE)
+"""It is left out because `kubectl apply` copies the library's ConfigMap into an annotation, which takes 256 KiB."""
 _MODULE: Final = '''"""The library of Redis Functions. Written by `make generate`: edit lua/ instead."""
 
 from typing import Final
@@ -83,7 +85,7 @@ def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:
     exported: dict[str, list[str]] = {}
     code = _INCLUDE.sub(lambda line: _text(files, line[2], exported, is_prelude=line[1] == "prelude"), files[CONTENTS])
     code = f"{constants}local lib = {{}}\n{_COMMENT.sub('', code)}"
-    code = _CODE.sub(lambda name: f"'{Code[name[0]]}'", code)
+    code = _CODE.sub(lambda name: f"'{Code[name[0]]}'", _INDENTATION.sub("", code))
     name = f"konductor_{hashlib.sha256(code.encode()).hexdigest()[:10]}"
     return name, f"#!lua name={name}\nlocal LIBRARY = '{name}'\n{code}"
 
