@@ -56,8 +56,8 @@ class SharingPolicy(NamedTuple):
 
         if self.holder_takeover is None:
             logging.getLogger("konductor_core").warning(
-                "%s stays held: another client or pod has acquired it as %s, and may still use it. To end its share "
-                "too, set KONDUCTOR_HOLDER_TAKEOVER=true (holder_takeover=True); to share the lease, set it to false",
+                "%s stays held: another client or pod has acquired it as %s, and may still use it. To share the lease, "
+                "set KONDUCTOR_HOLDER_TAKEOVER=false (holder_takeover=False); true ends that share even while it works",
                 ref,
                 holder,
             )

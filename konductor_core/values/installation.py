@@ -17,7 +17,7 @@ INHERITED_OWNER: Final = f"cr/{INHERITED}"
 FOREIGN_REDIS: Final = "ForeignRedis"
 """The reason of the Event of a controller that may not use its Redis."""
 GUIDE: Final = "docs/clusters.md has the steps"
-_REMEDY: Final = "give each cluster its own Redis, or take this one over"
+_REMEDY: Final = "give each cluster its own Redis, or take this one over, which stops the other's controller"
 UNMARKED: Final = f"this Redis has the data of another cluster, written by an earlier release: {_REMEDY}"
 """The refusal of a Redis without a mark."""
 

@@ -42,7 +42,7 @@ async def take_over(own: str, store: Store, users: RedisUsers, settings: Control
                 await store.run(installation.write_mark(former))
                 raise Denied(
                     f"nothing was taken over: a controller of the other cluster still leads, in namespace {system}",
-                    hint="controllers up to 0.2.0 do not stand down: uninstall Konductor there, or upgrade it",
+                    hint="controllers up to 0.2.0 do not stand down: scale that Deployment to 0, or upgrade it",
                 ) from None
         records = await Records.read(store)  # the former leader may have added to them
         count = await _inherit(records, store)

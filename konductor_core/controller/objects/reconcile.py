@@ -143,8 +143,9 @@ class Reconciler:
         if status is None or not _is_applied(status, resource, spec):
             try:
                 await self._store.define(resource.key, spec, resource.own_labels, resource.owner)
-            except InvalidInput as error:  # the object that it would adopt is keyed, or has a window, and it is not
-                remedy = f"correct the resource, or run koncli -n {resource.key.namespace} delete {resource.key.id}"
+            except InvalidInput as error:  # `keyed` or `window` differs from the object that it would adopt
+                command = f"koncli -n {resource.key.namespace} delete {resource.key.id}"
+                remedy = f"correct the resource, or end the object's leases and discard its state with {command}"
                 return await self._update_status(resource, None, Problem("InvalidSpec", f"{error.message}: {remedy}"))
             status = await self._store.read(resource.key)
         if status is None:
