@@ -6,14 +6,13 @@ from konductor_core.controller.installation.takeover import take_over
 from tests.controller.stage import eventually
 
 
-async def refusal(stage, controller):
-    """Wait until a controller is unready because Redis is not its own, and return the reason."""
-    await eventually(lambda: controller.claim.refusal, "it refuses Redis")
+async def refusal(stage, controller, reason):
+    """Wait until a controller is unready for this reason. During a takeover it gives another one first."""
+    await eventually(lambda: reason in controller.claim.refusal, f"it refuses Redis: {reason}")
     status, text = await stage.get(controller, "/readyz")
     assert status == 503
-    assert controller.claim.refusal in text
+    assert reason in text
     await eventually(lambda: not controller.leader.leads, "it does not lead")
-    return text
 
 
 async def taken_over(stage, **settings):

@@ -58,8 +58,7 @@ async def test_a_stranger_changes_nothing_and_the_owner_goes_on(fresh_server, le
         before = contents(server)
         await green.api.apply(Kind.MUTEX, "m", {})
         async with green.controller(redis_namespace="elsewhere") as stranger:
-            reason = await refusal(green, stranger)
-            assert ("earlier release" if left.startswith("unmarked") else blue.installation) in reason
+            await refusal(green, stranger, "earlier release" if left.startswith("unmarked") else blue.installation)
             await checks(server)
             assert (contents(server), secret(green), green.api.status(Kind.MUTEX, "m")) == (before, {}, {})
             async with blue.controller() as owner:
@@ -91,7 +90,7 @@ async def test_a_refused_controller_does_not_claim_a_redis_that_has_lost_everyth
         async with blue.controller():
             await in_use(blue)
         async with green.controller() as stranger:
-            await refusal(green, stranger)
+            await refusal(green, stranger, blue.installation)
             with server.client(decode_responses=True) as admin:
                 admin.flushall()
                 await checks(server)

@@ -82,9 +82,9 @@ async def test_resources_adopt_the_state_and_the_former_controller_stands_down(f
                 for (kind, name), spec in SPECS.items():
                     await green.api.apply(kind, name, spec)
             async with green.controller(redis_namespace="elsewhere") as successor:
-                await refusal(green, successor)
+                await refusal(green, successor, f"belongs to installation {blue.installation}")
                 assert "has taken over 8 objects" in await taken_over(green, redis_namespace="elsewhere")
-                assert green.installation in await refusal(blue, former)
+                await refusal(blue, former, f"belongs to installation {green.installation}")
                 await swept(successor)
                 assert await state(k) == before
                 if applies == "later":
@@ -197,7 +197,7 @@ async def test_after_an_interrupted_takeover_no_controller_works_until_it_is_rep
         await green.konductor.driver.run(installation.write_mark(Mark(green.installation, is_taking_over=True)))
         async with green.controller() as successor:
             for stage, controller in ((blue, former), (green, successor)):
-                assert "take-over no longer runs there, repeat it" in await refusal(stage, controller)
+                await refusal(stage, controller, "take-over no longer runs there, repeat it")
             await taken_over(green)
             await green.api.apply(Kind.MUTEX, "m", {"keyed": True})
             await eventually(lambda: green.api.condition(Kind.MUTEX, "m", "Ready"), "the conflict is reported")
