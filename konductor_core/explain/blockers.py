@@ -193,7 +193,7 @@ class Blockers:
             yield self._hindered(graph.namespace, obstacle)
         match status:
             case None:
-                yield self._at("absent", closed)
+                yield self._at("unknown" if graph.is_unused_key(closed.ref) else "absent", closed)
             case PermitStatus() if is_paused(status):
                 is_of_all_keys = status.pauses and not any(pause.key for pause in status.pauses)
                 paused = closed.ref.parent if is_of_all_keys else closed.ref

@@ -181,7 +181,7 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
         cap = "" if first.at_cap is None else f", so namespace {first.at_cap or ref.namespace} is at its cap"
         held = f"have held {ref.id} for up to" if names[1:] else f"has held {ref.id} for"
         return f"{sentences.named(names)} {held} {age}{cap}"
-    if root.type == "unknown":  # the deadline has a line of its own
+    if root.type == "unknown" and ref in graph.statuses:  # the deadline has a line of its own
         state = state.partition("; it fails in ")[0] + sentences.lacking(graph.statuses[ref])
     if root.name == ref.parent.id:  # a pause of all keys
         ref = ref.parent

@@ -184,6 +184,11 @@ class WaitGraph:
         waiting = {pod: jobs[name] for pod in sorted(pods) for name in workloads_of(pod)[:2] if name in jobs}
         return waiting | {pod: each.holder for each in self.leases() for pod in each.pods}
 
+    def is_unused_key(self, ref: ObjectRef) -> bool:
+        """Tell if only the key is missing, of a keyed object that exists. Its first use will create it."""
+        parent = self.statuses.get(ref.parent)
+        return parent is not None and parent.spec.keyed and ref not in self.statuses
+
     def barrier_of(self, held: Held) -> BarrierStatus | None:
         """Return the barrier of this namespace that a hold waits for."""
         end = held.end

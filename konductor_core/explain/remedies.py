@@ -93,6 +93,8 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield from _raising(graph, capped[:1])
         case "running":
             yield Remedy("see whether its pods run", _kubectl(namespace, "get", "pods"), "inspect")
+        case "unknown" if graph.is_unused_key(first.ref):
+            yield Remedy("see whether pods with this key run", _kubectl(namespace, "get", "pods"), "inspect")
         case _:
             yield from _of_object(graph, first.ref)
 

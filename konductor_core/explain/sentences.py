@@ -248,7 +248,7 @@ def standing(graph: WaitGraph, ref: ObjectRef) -> str:
     status = graph.statuses.get(ref)
     match status:
         case None:
-            return "it does not exist yet"
+            return "nothing is known to use this key" if graph.is_unused_key(ref) else "it does not exist yet"
         case BarrierStatus():
             return _barrier(status) + _failed(status)
         case WaitGroupStatus():

@@ -13,7 +13,8 @@ from konductor_core.flows.obstacles import Obstacle, parse
 from konductor_core.flows.pod_notes import unknown_among
 from konductor_core.flows.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
 from konductor_core.flows.steps import Call, Flow
-from konductor_core.models import PermitStatus
+from konductor_core.gates.evaluate import references
+from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
@@ -101,10 +102,25 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
             read, more = yield from read_object(ref, first.key if first and first.parent == ref else "")
             statuses += read
             unread += more
+    for ref in _keys_behind_gates(statuses)[:KEYS_READ]:
+        with suppress(NotFound):  # nothing has used it yet
+            keys = ObjectKeys(namespace, Kind(ref.kind), ref.name, ref.key)
+            statuses.append((yield from READERS[keys.kind](keys, waiters=WAITERS_READ)))
     awaited = yield from read_awaited(namespace)
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
     return Scene(namespace, tuple(statuses), awaited, unread, failed_waits, unknown_pods=unknown)
+
+
+def _keys_behind_gates(statuses: list[Status]) -> list[ObjectRef]:
+    """Return the unread keys that waiting gates name. A gate is no waiter, so such a key need not count as in use."""
+    named: list[ObjectRef] = []
+    for gate in statuses:
+        if isinstance(gate, GateStatus) and gate.phase == "Waiting":
+            named += [check.ref for check in gate.checks if not check.met] or references(gate.spec, gate.namespace)
+    read = {status.ref for status in statuses}
+    keyed = {status.ref for status in statuses if status.spec.keyed}
+    return [ref for ref in dict.fromkeys(named) if ref.parent in keyed and ref not in read]
 
 
 def _pods_in_the_way(statuses: Iterable[Status]) -> list[str]:

@@ -105,3 +105,21 @@ def test_hints_name_the_key_that_the_error_is_about(cli: Cli) -> None:
     assert f"koncli mutex status {target} shows" in cli("mutex", "unlock", target, "--holder=second").err
     cli.ok("once", "begin", target, "--holder=first")
     assert f"koncli once begin {target}\n" in cli("once", "complete", target, "--holder=second").err
+
+
+@pytest.mark.parametrize(
+    "arrivals, cause",
+    [
+        ([], "barrier/extracted/monday: nothing is known to use this key"),
+        (["orders"], "barrier/extracted/monday: 1 of 2 have arrived"),
+    ],
+)
+def test_a_key_that_only_a_gate_waits_for_is_no_missing_object(cli, arrivals, cause):
+    cli.k.barrier("extracted").define(2, keyed=True)
+    cli.k.gate("go").define([{"type": "Barrier", "name": "extracted", "key": "monday"}])
+    for arrival in arrivals:
+        cli.k.barrier("extracted", key="monday").arrive(arrival)
+    waiter(cli, "gate", "wait", "go")
+    (found,) = cli.k.explain("loader").causes
+    assert (found.type, found.text[: len(cause)]) == ("unknown", cause)
+    assert not [remedy for remedy in found.remedies if " create " in remedy.command or "if you meant" in remedy.text]
