@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, Final
 import yaml
 
 from konductor_webhook.injection.containers import SLIM_IMAGE
-from tests.deploy.rendering import ROOT
+from tests.deploy.rendering import BASE, ROOT
 from tests.support import needs
 from tests.support.servers import until
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["IMAGE", "SYSTEM", "Namespace", "environment", "kubectl", "lose_everything", "pod"]
+__all__ = ["IMAGE", "SYSTEM", "Namespace", "environment", "install", "kubectl", "lose_everything", "pod"]
 
 Document = dict[str, Any]
 
@@ -37,6 +37,13 @@ def kubectl(*arguments: str, given: str = "", check: bool = True) -> str:
     )
     assert done.returncode == 0 or not check, f"$ kubectl {' '.join(arguments)}\n{done.stdout}"
     return done.stdout
+
+
+def install() -> None:
+    """Install Konductor, unless it is there."""
+    if not kubectl("-n", SYSTEM, "get", "deployment/konductor-controller", "--ignore-not-found", "-o", "name"):
+        kubectl("apply", "-k", str(BASE))
+        kubectl("-n", SYSTEM, "rollout", "status", "deployment", "--timeout=180s")
 
 
 class Namespace:

@@ -15,8 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 import pytest
 
-from tests.deploy.rendering import BASE
-from tests.e2e.cluster import SYSTEM, Namespace, kubectl
+from tests.e2e.cluster import Namespace, install, kubectl
 from tests.support import needs
 
 if TYPE_CHECKING:
@@ -40,9 +39,7 @@ def _installed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBECONFIG", kubeconfig)
     for name in ("KONDUCTOR_REDIS_URL", "KONDUCTOR_CONTEXT"):
         monkeypatch.delenv(name, raising=False)
-    if not kubectl("-n", SYSTEM, "get", "deployment/konductor-controller", "--ignore-not-found", "-o", "name"):
-        kubectl("apply", "-k", str(BASE))
-        kubectl("-n", SYSTEM, "rollout", "status", "deployment", "--timeout=180s")
+    install()
 
 
 @pytest.fixture

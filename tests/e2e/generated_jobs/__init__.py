@@ -4,7 +4,7 @@ scenarios   generates a Job, its barrier or wait group, and a script of events f
 core        picks the dozen scenarios that CI runs
 jobs        reads Jobs and pods as Kubernetes documents them
 oracle      says what Konductor may and must show, from the manual alone
-api         a client of the API server, with a cache that watches keep current
+cache       has each Job's objects, which watches keep current
 kubelet     writes the pods' statuses and makes their koncli calls
 runner      plays the scripts, and asks the oracle after every step
 """

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
 
+    from tests.e2e.api import Api
     from tests.e2e.cluster import Document
-    from tests.e2e.generated_jobs.api import Api
 
 _NEVER_READY: Final = {"type": "Ready", "status": "False", "lastTransitionTime": "2020-01-01T00:00:00Z"}
 """The Job controller counts its back-off from here if a container's `finishedAt` is unknown, and so does not wait."""

@@ -20,9 +20,10 @@ import yaml
 
 from konductor_core import AsyncKonductor, KonductorError
 from konductor_core.settings.config import Settings
+from tests.e2e.api import connect, serving
 from tests.e2e.cluster import PATIENCE, SYSTEM
 from tests.e2e.generated_jobs import jobs
-from tests.e2e.generated_jobs.api import connect, serving
+from tests.e2e.generated_jobs.cache import JobCache
 from tests.e2e.generated_jobs.kubelet import Kubelet, node
 from tests.e2e.generated_jobs.oracle import Observation, Oracle
 from tests.e2e.generated_jobs.scenarios import JOB_ACTIONS, TERMINATED, Action, Arrival, Shutdown
@@ -32,7 +33,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from tests.e2e.cluster import Document, Namespace
-    from tests.e2e.generated_jobs.api import Api
     from tests.e2e.generated_jobs.scenarios import Event, Scenario
 
 CONCURRENCY: Final = 30
@@ -44,7 +44,7 @@ _REFUSALS: Final = {4: "Open", 6: "Failed"}
 class Run:
     """One scenario. It goes on after a fault, so that the report has the whole story and the Job ends."""
 
-    def __init__(self, scenario: Scenario, api: Api, kubelet: Kubelet, konductor: AsyncKonductor) -> None:
+    def __init__(self, scenario: Scenario, api: JobCache, kubelet: Kubelet, konductor: AsyncKonductor) -> None:
         self.scenario = scenario
         self.faults: list[str] = []
         self._api = api
@@ -289,7 +289,11 @@ def play(namespace: Namespace, scenarios: Sequence[Scenario]) -> list[Run]:
 async def _play(namespace: str, scenarios: Sequence[Scenario], connection: dict[str, str], folder: Path) -> list[Run]:
     variables = {"KONDUCTOR_REDIS_URL": connection["redis-url"], "KONDUCTOR_REDIS_CA": connection.get("ca.crt", "")}
     settings = Settings.load({"namespace": namespace}, variables)
-    async with connect(namespace, folder) as api, AsyncKonductor(settings=settings) as konductor:
+    async with (
+        connect(folder) as session,
+        (api := JobCache(session, namespace)).watching("Pod", "Job", "Barrier", "WaitGroup"),
+        AsyncKonductor(settings=settings) as konductor,
+    ):
         kubelet = Kubelet(api, namespace, connection, folder)
         runs = [Run(scenario, api, kubelet, konductor) for scenario in scenarios]
         slots = asyncio.Semaphore(CONCURRENCY)

@@ -6,7 +6,6 @@ import asyncio
 import json
 import re
 import subprocess
-from collections import defaultdict
 from contextlib import asynccontextmanager, contextmanager
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
@@ -22,52 +21,43 @@ if TYPE_CHECKING:
     from tests.e2e.cluster import Document
 
 _RESOURCES: Final = {
+    "Namespace": ("api/v1", "namespaces"),
+    "Event": ("api/v1", "events"),
     "Pod": ("api/v1", "pods"),
+    "ResourceQuota": ("api/v1", "resourcequotas"),
+    "Secret": ("api/v1", "secrets"),
+    "ServiceAccount": ("api/v1", "serviceaccounts"),
     "Job": ("apis/batch/v1", "jobs"),
     "Barrier": ("apis/konductor.io/v1", "barriers"),
+    "Gate": ("apis/konductor.io/v1", "gates"),
+    "Mutex": ("apis/konductor.io/v1", "mutexes"),
+    "RWMutex": ("apis/konductor.io/v1", "rwmutexes"),
+    "Semaphore": ("apis/konductor.io/v1", "semaphores"),
     "WaitGroup": ("apis/konductor.io/v1", "waitgroups"),
 }
 
 
 class Api:
-    """One namespace. Its cache has the newest version of each object, and the last of each that is gone."""
+    """One namespace. `store` gets each object that a reply or a watch shows, not always the newest version last."""
 
-    def __init__(self, session: aiohttp.ClientSession, namespace: str) -> None:
+    def __init__(self, session: aiohttp.ClientSession, namespace: str, store: Callable[[Document], None]) -> None:
         self._session = session
         self._namespace = namespace
-        self._cache: defaultdict[str, dict[tuple[str, str], Document]] = defaultdict(dict)
-        """The name of a Job → the Job, its pods and the object of the same name, by kind and name."""
+        self._store = store
         self._gone: set[str] = set()
-        self._changed: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
-
-    def cached(self, kind: str, name: str) -> Document:
-        return self._cache[name][kind, name]
-
-    def pods(self, job: str) -> list[Document]:
-        """Return the pods that a Job still has, the oldest first."""
-        return [pod for (kind, _), pod in self._cache[job].items() if kind == "Pod" and not self.is_gone(pod)]
-
-    def states(self, job: str) -> Document:
-        """Return the status of all that exists under a Job's name."""
-        existing = (resource for resource in self._cache[job].values() if not self.is_gone(resource))
-        return {f"{resource['kind']}/{resource['metadata']['name']}": resource.get("status") for resource in existing}
 
     def is_gone(self, resource: Document) -> bool:
         return resource["metadata"]["uid"] in self._gone
-
-    async def until(self, job: str, condition: Callable[[], object], seconds: float) -> None:
-        """Wait for a condition on what is cached under a Job's name. Raises `TimeoutError`."""
-        async with asyncio.timeout(seconds):
-            while not condition():
-                self._changed[job].clear()
-                await self._changed[job].wait()
 
     async def create(self, manifest: Document) -> None:
         assert await self.request("POST", manifest["kind"], "", manifest), "the namespace is gone"
 
     async def request(self, method: str, kind: str, path: str, body: Document | None = None) -> Document | None:
-        """Make a request for `NAME` or `NAME/SUBRESOURCE`, and cache the reply. Return None if the object is gone."""
-        media_type = "application/strategic-merge-patch+json" if method == "PATCH" else "application/json"
+        """Make a request for `NAME` or `NAME/SUBRESOURCE`, and store the reply. Return None if the object is gone."""
+        media_type = "application/json"
+        if method == "PATCH":
+            is_custom = _RESOURCES[kind][0] == "apis/konductor.io/v1"
+            media_type = "application/merge-patch+json" if is_custom else "application/strategic-merge-patch+json"
         url, data = f"{self._url(kind)}/{path}".rstrip("/"), None if body is None else json.dumps(body)
         async with self._session.request(method, url, data=data, headers={"Content-Type": media_type}) as response:
             if response.status == HTTPStatus.NOT_FOUND:
@@ -78,11 +68,19 @@ class Api:
             self._store(reply)
         return reply
 
-    async def version(self, kind: str) -> str:
+    @asynccontextmanager
+    async def watching(self, *kinds: str) -> AsyncIterator[None]:
+        """Store all changes of these kinds from now on."""
+        async with asyncio.TaskGroup() as tasks:
+            watches = [tasks.create_task(self._watch(kind, await self._version(kind))) for kind in kinds]
+            yield
+            for watch in watches:
+                watch.cancel()
+
+    async def _version(self, kind: str) -> str:
         return (await self.request("GET", kind, ""))["metadata"]["resourceVersion"]
 
-    async def watch(self, kind: str, version: str) -> None:
-        """Cache all changes after a version, until cancelled."""
+    async def _watch(self, kind: str, version: str) -> None:
         while True:
             query = {"watch": "true", "allowWatchBookmarks": "true", "resourceVersion": version}
             async with self._session.get(self._url(kind), params=query, raise_for_status=True) as response:
@@ -97,15 +95,9 @@ class Api:
 
     def _url(self, kind: str) -> str:
         group, plural = _RESOURCES[kind]
+        if kind == "Namespace":
+            return f"http://localhost/{group}/{plural}"
         return f"http://localhost/{group}/namespaces/{self._namespace}/{plural}"
-
-    def _store(self, resource: Document) -> None:
-        metadata = resource["metadata"]
-        job = metadata["ownerReferences"][0]["name"] if resource["kind"] == "Pod" else metadata["name"]
-        known = self._cache[job].setdefault(key := (resource["kind"], metadata["name"]), resource)
-        if int(metadata["resourceVersion"]) > int(known["metadata"]["resourceVersion"]):
-            self._cache[job][key] = resource
-        self._changed[job].set()
 
 
 @contextmanager
@@ -121,14 +113,9 @@ def serving(*arguments: str) -> Iterator[str]:
 
 
 @asynccontextmanager
-async def connect(namespace: str, folder: Path) -> AsyncIterator[Api]:
+async def connect(folder: Path) -> AsyncIterator[aiohttp.ClientSession]:
     """Connect through `kubectl proxy`, which knows every way to log in. Only this user can reach its socket."""
     with serving("proxy", f"--unix-socket={folder / 'api'}") as socket:
-        connector, no_timeout = aiohttp.UnixConnector(socket), aiohttp.ClientTimeout()
+        connector, no_timeout = aiohttp.UnixConnector(socket, limit=0), aiohttp.ClientTimeout()
         async with aiohttp.ClientSession(connector=connector, timeout=no_timeout, read_bufsize=2**20) as session:
-            api = Api(session, namespace)
-            async with asyncio.TaskGroup() as tasks:
-                watches = [tasks.create_task(api.watch(kind, await api.version(kind))) for kind in _RESOURCES]
-                yield api
-                for watch in watches:
-                    watch.cancel()
+            yield session
