@@ -1,0 +1,76 @@
+"""Decides when each app exits, and with which code. Until then it works."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from tests.e2e.scenarios.timeline import Attempt, Ended, Signalled
+
+if TYPE_CHECKING:
+    from tests.e2e.scenarios.recorder import Recorder
+    from tests.e2e.scenarios.stage import Stage
+
+TERMINATED: Final = 143
+
+
+class Apps:
+    def __init__(self, stage: Stage, recorder: Recorder) -> None:
+        self._stage, self._recorder = stage, recorder
+        self._numbers: dict[Attempt, str] = {}
+        self._failures_left = stage.scenario.traits.failures
+        self.signalled: set[Attempt] = set()
+        self.exiting: set[Attempt] = set()
+        self.hanging: set[Attempt] = set()
+        self.is_fixed = False
+
+    @property
+    def working(self) -> list[Attempt]:
+        return list(self._numbers)
+
+    def hear(self, number: str, words: list[str]) -> None:
+        stage, scenario = self._stage, self._stage.scenario
+        attempt = next((known for known in self._numbers if self._numbers[known] == number), None)
+        match words:
+            case ["start", pod, submission, index, *slots]:
+                attempt = Attempt(stage.submissions[submission], pod, index, tuple(slots))
+                self._numbers[attempt] = number
+                if attempt.step == scenario.chosen and scenario["app"] == "hangs" and not self.is_fixed:
+                    self.hanging.add(attempt)
+                stage.record(attempt)
+            case ["term"] if attempt and attempt not in self.signalled:
+                self.signalled.add(attempt)
+                stage.record(Signalled(attempt))
+                if scenario.traits.on_term is not None:
+                    self._exit(attempt, scenario.traits.on_term)
+            case ["end" | "closed", *code] if attempt:
+                del self._numbers[attempt]
+                self.hanging.discard(attempt)
+                stage.record(Ended(attempt, int(code[0]) if code else None))
+
+    def fix(self) -> None:
+        """Remove the planted fault of the app for all attempts that start from now on."""
+        if not self.is_fixed:
+            self._stage.record("user fixes the app")
+        self.is_fixed, self._failures_left = True, 0
+
+    def next_exits(self) -> dict[Attempt, int]:
+        """Return the apps that end next, with their codes: those that had TERM, else the oldest and its siblings."""
+        if lingering := self.signalled.intersection(self.working):
+            return dict.fromkeys(lingering, TERMINATED)
+        ready = [attempt for attempt in self.working if attempt not in self.hanging]
+        if ready and ready[0].step == self._stage.scenario.chosen and self._failures_left:
+            return {ready[0]: 1}
+        return {attempt: 0 for attempt in ready if attempt.submission is ready[0].submission}
+
+    def act(self) -> bool:
+        """End the next apps; return False if there are none."""
+        exits = self.next_exits()
+        for attempt, code in exits.items():
+            if code == 1:
+                self._failures_left -= 1
+            self._exit(attempt, code)
+        return bool(exits)
+
+    def _exit(self, attempt: Attempt, code: int) -> None:
+        self.exiting.add(attempt)
+        self._recorder.end(self._numbers[attempt], code)

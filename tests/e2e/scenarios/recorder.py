@@ -1,0 +1,81 @@
+"""The apps' own records. Each app connects to one pod, reports its start, TERM and end, and is told when to exit.
+
+One process thus orders the records of all nodes, without their clocks, and notices an app that is killed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import asynccontextmanager
+from pathlib import Path
+from subprocess import PIPE
+from typing import TYPE_CHECKING, Final
+
+from tests.e2e.cluster import Namespace, kubectl, pod
+from tests.support import needs
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Callable
+
+APP: Final = """\
+exec 3<>/dev/tcp/$RECORDER/7000
+slots=`cat /var/run/konductor/grants/*/slot 2>/dev/null`
+trap 'echo term >&3' TERM
+echo start $SCENARIO $POD $JOB$TASK ${JOB_COMPLETION_INDEX:--} $slots >&3
+until read -r code <&3; do [ $? -gt 128 ] || exit 1; done
+echo end $code >&3
+exit $code
+"""
+
+
+class Recorder:
+    """`listeners` has a function for each namespace, which gets the number of an app and the words of its record."""
+
+    def __init__(self, relay: asyncio.subprocess.Process, address: str, node: str) -> None:
+        self._relay = relay
+        self.address, self.node = address, node
+        self.listeners: dict[str, Callable[[str, list[str]], None]] = {}
+
+    def end(self, app: str, code: int) -> None:
+        self._relay.stdin.write(f"{app} {code}\n".encode())
+
+    async def listen(self) -> None:
+        namespaces = {}
+        async for line in self._relay.stdout:
+            app, *words = line.decode().split()
+            if words[0] == "start":
+                namespaces[app] = words.pop(1)
+            if listener := self.listeners.get(namespaces.get(app)):
+                listener(app, words)
+            else:
+                self.end(app, 1)  # its scenario is over
+        raise ConnectionError("the connection to the recorder's pod has ended")
+
+
+@asynccontextmanager
+async def recording(name: str) -> AsyncIterator[Recorder]:
+    """Start the recorder in a new namespace."""
+    namespace = Namespace(name)
+    kubectl("create", "namespace", name)
+    try:
+        namespace("create", "serviceaccount", "default", check=False)  # Kubernetes may not have made it yet
+        namespace.apply(pod("recorder", "sleep infinity", env=[]))
+        namespace("wait", "--for=condition=Ready", "pod/recorder", "--timeout=180s")
+        running = namespace.get("pod/recorder")
+        node = namespace.get(f"node/{running['spec']['nodeName']}")["metadata"]["labels"]["kubernetes.io/hostname"]
+        program = Path(__file__).with_name("relay.py").read_text(encoding="utf-8")
+        command = (needs.program("kubectl"), "-n", name, "exec", "-i", "recorder", "--", "python", "-uc", program)
+        relay = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE)
+        try:
+            assert await relay.stdout.readline() == b"listening\n", "the tests' image needs python and bash"
+            async with asyncio.TaskGroup() as tasks:
+                recorder = Recorder(relay, running["status"]["podIP"], node)
+                listening = tasks.create_task(recorder.listen())
+                yield recorder
+                listening.cancel()
+        finally:
+            if relay.returncode is None:
+                relay.kill()
+            await relay.communicate()
+    finally:
+        kubectl("delete", "namespace", name, "--wait=false")
