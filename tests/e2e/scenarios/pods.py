@@ -1,0 +1,64 @@
+"""Reads the pods of scenarios."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from tests.e2e.scenarios.manifests import JOB_UID
+
+if TYPE_CHECKING:
+    from tests.e2e.cluster import Document
+
+
+def name(pod: Document) -> str:
+    return pod["metadata"]["name"]
+
+
+def submission_id(pod: Document) -> str:
+    labels = pod["metadata"]["labels"]
+    return labels.get("task") or labels[JOB_UID]
+
+
+def app_state(pod: Document) -> Document:
+    return _status(pod, "main").get("state", {})
+
+
+def lacks_image(pod: Document) -> bool:
+    return app_state(pod).get("waiting", {}).get("reason") == "ErrImageNeverPull"
+
+
+def is_unschedulable(pod: Document) -> bool:
+    return any(condition.get("reason") == "Unschedulable" for condition in pod["status"].get("conditions", []))
+
+
+def is_waiting(pod: Document) -> bool:
+    """Tell whether Konductor holds the pod back, by a scheduling gate or an init container."""
+    return bool(pod["spec"].get("schedulingGates")) or "running" in _status(pod, "konductor-acquire").get("state", {})
+
+
+def is_granted(pod: Document) -> bool:
+    return _status(pod, "konductor-acquire").get("state", {}).get("terminated", {}).get("exitCode") == 0
+
+
+def refusal(pod: Document) -> Document | None:
+    """Return the end of an init container that has failed with one of koncli's exit codes."""
+    for status in pod["status"].get("initContainerStatuses", []):
+        for state in (status["state"], status.get("lastState", {})):
+            if 0 < state.get("terminated", {}).get("exitCode", 0) < 128:
+                return state["terminated"]
+    return None
+
+
+def is_superseded(pod: Document) -> bool:
+    return (refusal(pod) or {}).get("exitCode") == 7
+
+
+def named_in(entries: list[Document]) -> set[str]:
+    """Return the pods of the holders or waiters of a status."""
+    users = [user for entry in entries for user in (entry, *entry.get("members", ()), *entry.get("followers", ()))]
+    return {user["pod"] for user in users if user.get("pod")}
+
+
+def _status(pod: Document, container: str) -> Document:
+    statuses = pod["status"].get("initContainerStatuses", []) + pod["status"].get("containerStatuses", [])
+    return next((status for status in statuses if status["name"] == container), {})

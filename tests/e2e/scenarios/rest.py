@@ -1,0 +1,182 @@
+"""Waits until Kubernetes and Konductor have reacted, so that a scenario takes the same course on a slow machine."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from tests.e2e.cluster import IMAGE
+from tests.e2e.generated_jobs import jobs
+from tests.e2e.scenarios import pods
+from tests.e2e.scenarios.manifests import MISSING_IMAGE
+from tests.e2e.scenarios.timeline import Rest, Superseded
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from tests.e2e.cluster import Document
+    from tests.e2e.scenarios.stage import Stage
+    from tests.e2e.scenarios.timeline import Submission
+
+QUIET: Final = 1.1
+"""Seconds without a change. Kubernetes dates Jobs by the second, so this also gives each Job an age of its own."""
+BUSY_MOST: Final = 10
+
+
+class Motion(NamedTuple):
+    """Something that is under way. After `patience` seconds without any change, it counts as stuck."""
+
+    text: str
+    patience: float = 100
+    needs_cpu: bool = True
+
+
+class Pace:
+    """Lets a scenario act only while few others are busy. Else a small node starves Konductor into its timeouts."""
+
+    def __init__(self) -> None:
+        self.stages: set[Stage] = set()
+        self._queue = asyncio.Lock()
+
+    async def turn(self) -> None:
+        async with self._queue:
+            await asyncio.sleep(0.05)  # the scenario before has acted by then
+            while sum(map(_is_busy, self.stages)) >= BUSY_MOST:  # noqa: ASYNC110 - time alone may change it
+                await asyncio.sleep(0.1)
+
+
+def _is_busy(stage: Stage) -> bool:
+    quiet = time.monotonic() - stage.changed_at
+    return quiet < QUIET or (quiet < 20 and stage.has_moving_pods)
+
+
+async def settle(stage: Stage) -> None:
+    """Wait until nothing moves, and record that state. Whether the state is right is for the judge to say."""
+    stage.has_moving_pods = True
+    while True:
+        await asyncio.sleep(0.1)
+        await _supply_image(stage)
+        changed_at = stage.changed_at
+        quiet = time.monotonic() - changed_at
+        if quiet < QUIET:
+            continue
+        motions = [*_of_kubernetes(stage)]
+        pause = 0.2
+        if all(quiet > motion.patience for motion in motions):
+            locks, pause = await stage.locks(), min(4, quiet)
+            motions += _of_konductor(stage, locks)
+            if all(quiet > motion.patience for motion in motions):
+                await _read_conflicts(stage)
+                if changed_at == stage.changed_at:
+                    break
+        stage.has_moving_pods = any(motion.needs_cpu for motion in motions)
+        await _hurry(stage)
+        await asyncio.sleep(pause)
+    stage.has_moving_pods = False
+    for motion in motions:
+        stage.timeline.add(f"for {quiet:.0f} s, {motion.text}")
+    rest = _snapshot(stage, locks[0])
+    if rest != stage.timeline.facts[-1]:
+        stage.timeline.add(rest)
+
+
+def _of_kubernetes(stage: Stage) -> Iterator[Motion]:
+    for submission in stage.submissions.values():
+        if not stage.work.is_settled(submission):
+            yield Motion(f"the Job controller has not dealt with {submission.step.name}", needs_cpu=False)
+    for attempt in stage.apps.exiting.intersection(stage.apps.working):
+        yield Motion(f"the app of {attempt.pod} has not exited")
+    for pod in stage.living_pods():
+        if not _stands_still(stage, pod):
+            yield Motion(f"{pods.name(pod)} has not finished starting or stopping")
+
+
+def _stands_still(stage: Stage, pod: Document) -> bool:
+    attempt = next((attempt for attempt in stage.apps.working if attempt.pod == pods.name(pod)), None)
+    if jobs.is_deleted(pod):
+        return attempt in stage.apps.signalled
+    if attempt:
+        return "running" in pods.app_state(pod)
+    if pods.is_unschedulable(pod):
+        placed = [other for other in stage.living_pods() if other["spec"].get("nodeName")]
+        return any(stage.scenario.is_large(stage.step_of(other)) for other in placed)
+    if pods.lacks_image(pod):
+        return not stage.apps.is_fixed
+    return pods.is_waiting(pod)
+
+
+def _of_konductor(stage: Stage, locks: list[Document]) -> Iterator[Motion]:
+    holding = pods.named_in(locks[0]["holders"])
+    queued = pods.named_in([waiter for lock in locks for waiter in lock["waiters"]])
+    for lease in locks[0]["holders"]:
+        if lease.get("hold") and not pods.named_in([lease]) and _has_ended(stage, lease["holder"]):
+            yield Motion(f"the hold {lease['holder']} has not ended", 20, needs_cpu=False)
+    for pod in stage.living_pods():
+        name, latch = pods.name(pod), stage.step_of(pod).waits_for
+        is_behind_latch = latch and stage.phases().get(latch, "Waiting") == "Waiting"
+        if pods.is_waiting(pod) and not is_behind_latch and name not in queued:
+            yield Motion(f"{name} has neither queued nor started", 45)
+        if name in holding and queued and (pods.lacks_image(pod) or pods.is_unschedulable(pod)):
+            yield Motion(f"{name} has kept permits that it cannot use", 20, needs_cpu=False)
+        if name in holding and jobs.is_active(pod) and any(lease.get("supersededBy") for lease in locks[0]["holders"]):
+            yield Motion(f"{name} has not been stopped for the newer request", 45)
+
+
+def _has_ended(stage: Stage, hold: str) -> bool:
+    """Tell whether the Job or the barrier of a hold has ended."""
+    submission = _submission_of(stage, hold)
+    if stage.scenario["hold"] == "job":
+        return stage.work.is_over(submission)
+    return stage.phases().get(submission.step.ends_with) in {"Open", "Failed"}
+
+
+async def _supply_image(stage: Stage) -> None:
+    """Stand in for a push of the missing image, once the user has fixed the app."""
+    for pod in stage.living_pods():
+        if stage.apps.is_fixed and pod["spec"]["containers"][0]["image"] == MISSING_IMAGE:
+            patch = {"spec": {"containers": [{"name": "main", "image": IMAGE}]}}
+            await stage.api.request("PATCH", "Pod", pods.name(pod), patch)
+
+
+async def _hurry(stage: Stage) -> None:
+    for submission in list(stage.submissions.values()):
+        if (
+            stage.scenario["room"] == "quota"
+            and not stage.work.is_settled(submission)
+            and stage.work.lacks_pod(submission)
+        ):
+            await stage.work.hurry(submission)
+
+
+async def _read_conflicts(stage: Stage) -> None:
+    if stage.scenario.on_conflict == "Queue":
+        return
+    known = {fact.event for fact in stage.timeline.of(Superseded)}
+    for event in await stage.ask(stage.host, "events", stage.scenario.lock) or []:
+        if event["type"] == "superseded" and event["id"] not in known:
+            stage.timeline.add(Superseded(_submission_of(stage, event["holder"]), event["id"]))
+
+
+def _submission_of(stage: Stage, holder: str) -> Submission:
+    """Return the work behind a holder's name, which docs/holds.md describes."""
+    holder = holder.removeprefix(f"@{stage.namespace}/")
+    for submission in reversed(stage.submissions.values()):
+        names = {submission.step.ends_with, *map(pods.name, stage.pods_of(submission, gone_too=True))}
+        if holder in names or f"job/{submission.step.name}/{submission.id}".startswith(holder):
+            return submission
+    raise AssertionError(f"no work of this scenario holds as {holder}")
+
+
+def _snapshot(stage: Stage, lock: Document) -> Rest:
+    rest = Rest(opened={latch for latch, phase in stage.phases().items() if phase == "Open"})
+    rest.holders = [lease["holder"] for lease in lock["holders"]]
+    rest.queued = [_submission_of(stage, waiter["holder"]) for waiter in lock["waiters"]]
+    for submission in stage.submissions.values():
+        rest.counted[submission] = stage.work.counted(submission)
+        rest.granted[submission] = sum(map(pods.is_granted, stage.pods_of(submission, gone_too=True)))
+        if stage.work.is_over(submission):
+            rest.over.add(submission)
+        if any(pods.is_superseded(pod) for pod in stage.pods_of(submission, gone_too=True)):
+            rest.refused.add(submission)
+    return rest
