@@ -1,0 +1,320 @@
+"""The rules that a timeline decides: 1 to 3, and that a pod which cannot start gives way.
+
+Each exception quotes its heading in docs/guarantees.md.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING
+
+from tests.e2e.scenarios.steps import RUN
+from tests.e2e.scenarios.timeline import (
+    Attempt,
+    Ended,
+    Finding,
+    Reset,
+    Rest,
+    Revoked,
+    Signalled,
+    SpecChanged,
+    StartTimedOut,
+    Submission,
+    Superseded,
+    Suspended,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from tests.e2e.scenarios.scenario import Scenario
+    from tests.e2e.scenarios.steps import Step
+
+
+def judge(scenario: Scenario, facts: Iterable[object]) -> list[Finding]:
+    state = State(scenario)
+    rules = (Limits(state), Order(state), Holds(state), Conflicts(state), GivingWay(state))
+    findings = []
+    for fact in facts:
+        state.note(fact)
+        for rule in rules:
+            findings += rule.check(fact)
+    return findings
+
+
+class State:
+    """What all rules know after a fact."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self.scenario = scenario
+        self.spec = scenario.traits.lock_spec
+        self.working: list[Attempt] = []
+        self.revoked: set[str] = set()
+        self.opened: set[str] = set()
+        self.superseded: set[Submission] = set()
+        self.competitor: dict[Submission, Submission] = {}
+        """Work competes as the first step of its hold, else for itself."""
+        self._first_of_hold: dict[str, Submission] = {}
+
+    def note(self, fact: object) -> None:
+        match fact:
+            case Submission(step) if self.has_run_hold(step):
+                self.competitor[fact] = self._first_of_hold.setdefault(step.run, fact)
+            case Submission():
+                self.competitor[fact] = fact
+            case Attempt():
+                self.working.append(fact)
+            case Ended(attempt):
+                self.working.remove(attempt)
+            case Revoked(pods):
+                self.revoked |= pods
+            case SpecChanged(spec):
+                self.spec = spec
+            case Superseded(submission):
+                self.superseded.add(self.competitor[submission])
+            case Rest(opened):
+                self.opened = opened
+            case Reset():
+                self._first_of_hold.clear()
+
+    @property
+    def limit(self) -> int:
+        return self.scenario.limit(self.spec)
+
+    @property
+    def holding(self) -> list[Attempt]:
+        # Guarantee "Limitations": a lost lease does not stop its holder immediately.
+        return [attempt for attempt in self.working if attempt.pod not in self.revoked]
+
+    def has_run_hold(self, step: Step) -> bool:
+        return self.scenario["hold"] == "barrier" and step.ends_with not in self.opened
+
+    def is_superseded(self, submission: Submission) -> bool:
+        return self.competitor[submission] in self.superseded
+
+
+class Limits:
+    """Rule 1: no limit is exceeded, no slot has two users, and two attempts of one participant share no lease."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._holder: dict[Attempt, object] = {}
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        state = self._state
+        if not isinstance(fact, Attempt) or fact not in state.holding:
+            return
+        # Guarantee "A hold is never acquired twice": the pods of a hold have one lease.
+        if state.has_run_hold(fact.step):
+            self._holder[fact] = fact.step.run
+        else:
+            self._holder[fact] = fact.submission if state.scenario["hold"] == "job" else fact
+        leases = defaultdict(list)
+        for attempt in state.holding:
+            leases[self._holder[attempt]].append(attempt)
+        together = f"{' and '.join(attempt.pod for attempt in state.holding)} work at once"
+        # Pods of one run that share a finished hold are another fault than two runs that meet.
+        is_one_run = len({attempt.step.run for attempt in state.holding}) == 1
+        late = "-after-hold" if is_one_run and state.scenario["hold"] == "barrier" else ""
+        schema_users = sum(any(attempt.step.locks_schema for attempt in users) for users in leases.values())
+        if schema_users > 1 or sum(users[0].step.permits for users in leases.values()) > state.limit:
+            yield Finding(1, f"limit-exceeded{late}", together)
+        for other in state.holding[:-1]:
+            if self._holder[other] != self._holder[fact] and set(other.slots) & set(fact.slots):
+                yield Finding(1, f"slot-shared{late}", f"{other.pod} and {fact.pod} use one slot")
+        if "slots" in state.spec and len(fact.slots) != fact.step.permits:
+            yield Finding(1, "slot-missing", f"{fact.pod} asked for {fact.step.permits}, and has {fact.slots}")
+        # Guarantee "Leases never exceed `permits`": attempts with a permit each may overlap, so only one lease counts.
+        same = [user for user in leases[self._holder[fact]] if (user.step, user.index) == (fact.step, fact.index)]
+        if len(same) > (fact.step.width if fact.index == "-" else 1):
+            yield Finding(1, "two-attempts", together)
+
+
+class Order:
+    """Rule 2: nothing starts or opens before the work that it waits for has really succeeded.
+
+    Records and watches reach the judge on different ways, so it compares them when the scenario is at rest.
+    """
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._begin()
+
+    def _begin(self) -> None:
+        self._done: set[Step] = set()
+        self._succeeded: defaultdict[Step, set[str]] = defaultdict(set)
+        self._signalled: set[Attempt] = set()
+        self._unfinished: list[Attempt] = []
+        """Those that have exited with 0 on TERM."""
+        self._started: list[Attempt] = []
+        self._submissions: list[Submission] = []
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        match fact:
+            case Reset():
+                self._begin()
+                self._done = {step for step in self._state.scenario.steps.values() if step.run != RUN}
+            case Submission(step):
+                self._submissions.append(fact)
+                # Guarantee "Finished work counts once": work that is done again counts anew. A rerun keeps indexes.
+                if not fact.by_repair:
+                    self._succeeded[step].clear()
+            case Attempt() if fact.step.waits_for:
+                self._started.append(fact)
+            case Signalled(attempt):
+                self._signalled.add(attempt)
+            case Ended(attempt, 0) if attempt in self._signalled:
+                self._unfinished.append(attempt)
+            case Ended(attempt, 0):
+                self._succeeded[attempt.step].add(attempt.pod if attempt.index == "-" else attempt.index)
+            case Rest():
+                yield from self._compare(fact)
+
+    def _compare(self, rest: Rest) -> Iterator[Finding]:
+        scenario = self._state.scenario
+        # Guarantee "A barrier opens once": what was done when it opened need not stay done.
+        self._done |= {submission.step for submission in self._submissions if self._has_arrived(submission, rest)}
+        early = [(scenario.deploy, attempt.step.waits_for, f"{attempt.pod} has started") for attempt in self._started]
+        self._started.clear()
+        for step, latch in [(scenario.deploy, "gate/deployed"), *((s, s.arrives_at) for s in scenario.steps.values())]:
+            if latch in rest.opened:
+                early.append((step, latch, f"{latch} is open"))
+        for step, latch, text in early:
+            if step not in self._done:
+                kind = latch.partition("/")[0]
+                submissions = [submission for submission in self._submissions if submission.step == step]
+                check = f"early-{kind}"
+                if any(map(self._state.is_superseded, submissions)):
+                    check = f"superseded-opens-{kind}"
+                elif any(attempt.step == step and self._is_stopped(attempt) for attempt in self._unfinished):
+                    check = f"stopped-opens-{kind}"
+                yield Finding(2, check, f"{text}, and {step.name} has not succeeded")
+
+    def _has_arrived(self, submission: Submission, rest: Rest) -> bool:
+        state, step = self._state, submission.step
+        if len(self._succeeded[step]) >= step.width:
+            return True
+        # Guarantee "Finished work counts once": with `arrive-on`, a participant counts at its start or failure.
+        if step.arrives_on == "start":
+            return sum(count for other, count in rest.granted.items() if other.step == step) >= step.width
+        is_dropped = submission in rest.refused or self._is_replaced(submission)
+        if step.arrives_on == "completion" and submission in rest.over and not is_dropped:
+            return not any(attempt.submission is submission for attempt in self._signalled & set(state.working))
+        # Guarantee "Finished work counts once": a Job's own status decides, unless Konductor has stopped the pod.
+        stopped = [attempt for attempt in self._unfinished if attempt.submission is submission]
+        return rest.counted.get(submission, 0) - sum(map(self._is_stopped, stopped)) >= step.width
+
+    def _is_stopped(self, attempt: Attempt) -> bool:
+        """Tell whether it was Konductor that sent TERM."""
+        state = self._state
+        if attempt.pod in state.revoked:
+            return state.scenario["on-lost"] != "continue"
+        return self._is_replaced(attempt.submission)
+
+    def _is_replaced(self, submission: Submission) -> bool:
+        return self._state.scenario.on_conflict == "Replace" and self._state.is_superseded(submission)
+
+
+class Holds:
+    """Rule 3: no other run uses the lock between two steps of a hold."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._last: dict[object, Attempt] = {}
+        self._intruder: dict[object, Attempt] = {}
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        state = self._state
+        if isinstance(fact, Suspended):
+            # Guarantee "A hold is never acquired twice": a hold ends with its Job's suspension.
+            self._last.pop(fact.submission, None)
+            self._intruder.pop(fact.submission, None)
+        if not isinstance(fact, Attempt) or fact not in state.holding:
+            return
+        for hold, last in self._last.items():
+            is_too_much = last.step.permits + fact.step.permits > state.limit
+            if last.step.run != fact.step.run and (is_too_much or set(last.slots) & set(fact.slots)):
+                self._intruder[hold] = fact
+        if state.scenario["hold"] != "job" and not state.has_run_hold(fact.step):
+            return
+        hold = state.competitor[fact.submission]
+        last, intruder = self._last.get(hold), self._intruder.pop(hold, None)
+        self._last[hold] = fact
+        if not intruder:
+            return
+        # Guarantee "A hold is never acquired twice": a rerun begins a new hold. That is safe from the first step on.
+        is_first = fact.step != state.scenario.test or (last.step == fact.step and not fact.step.waits_for)
+        if not (is_first and fact.submission is not last.submission):
+            check = "repair-splits-hold" if fact.submission.by_repair else "hold-split"
+            yield Finding(3, check, f"{intruder.pod} had the lock between {last.pod} and {fact.pod}")
+
+
+class Conflicts:
+    """Rule 3: superseded work never runs later, and the newest is not dropped."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._by_age: list[Submission] = []
+        self._repeats: set[Submission] = set()
+        self._started: set[Submission] = set()
+        self._skipped: set[Submission] = set()
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        state = self._state
+        match fact:
+            case Reset():
+                self._by_age.clear()
+            case Submission(step):
+                # Guarantee "Older work never displaces newer": it dates Jobs, and leaves the age of a repeat open.
+                is_task_again = state.scenario["work"] == "tool" and any(old.step == step for old in self._by_age)
+                if fact.by_repair or is_task_again:
+                    self._repeats.add(state.competitor[fact])
+                if fact.by_repair or state.competitor[fact] is fact:
+                    self._by_age.append(fact)
+            case Rest() if state.scenario.on_conflict == "Skip":
+                holders = {state.competitor[attempt.submission] for attempt in state.holding}
+                if holders:
+                    self._skipped |= {state.competitor[submission] for submission in fact.queued} - holders
+            case Superseded(submission) if not self._may_lose(state.competitor[submission]):
+                yield Finding(3, "newest-dropped", f"{submission.step.name} is superseded, and nothing is newer")
+            case Attempt() if fact in state.holding:
+                yield from self._judge_start(fact)
+
+    def _judge_start(self, attempt: Attempt) -> Iterator[Finding]:
+        state = self._state
+        competitor = state.competitor[attempt.submission]
+        self._started.add(competitor)
+        if competitor in state.superseded:
+            yield Finding(3, "superseded-runs", f"{attempt.pod} starts after it was reported as superseded")
+        elif competitor in self._skipped:
+            yield Finding(3, "not-skipped", f"{attempt.pod} has waited while another had the mutex, and starts")
+        elif state.scenario.on_conflict in {"KeepNewest", "Replace"} and competitor not in self._repeats:
+            for newer in self._started.intersection(self._newer_than(competitor)) - self._repeats:
+                yield Finding(3, "older-runs-last", f"{attempt.pod} starts after {newer.step.name}, which is newer")
+
+    def _may_lose(self, competitor: Submission) -> bool:
+        if self._state.scenario.on_conflict == "Skip":
+            return any(other is not competitor for other in self._by_age)
+        return competitor in self._repeats or bool(self._newer_than(competitor))
+
+    def _newer_than(self, competitor: Submission) -> list[Submission]:
+        return self._by_age[self._by_age.index(competitor) + 1 :] if competitor in self._by_age else self._by_age
+
+
+class GivingWay:
+    """Rule 4: when a pod is deleted for those that wait, they get the lock before its successor does."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._has_worked = False
+        self._deleted: Counter[Submission] = Counter()
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        if isinstance(fact, Attempt):
+            self._deleted.clear()
+            self._has_worked |= fact.step.run == RUN
+        # Guarantee "A hold is never acquired twice": a run that has begun keeps its lock.
+        if isinstance(fact, StartTimedOut) and not (self._has_worked and self._state.scenario["hold"] == "barrier"):
+            self._deleted[fact.submission] += 1
+            if self._deleted[fact.submission] > fact.submission.step.width:
+                yield Finding(4, "no-way-given", "pod after pod is deleted for the waiters, and none of them starts")

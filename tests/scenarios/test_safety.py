@@ -1,0 +1,143 @@
+"""The judge of `make scenarios` finds each broken rule in a timeline, and allows what the guarantees allow."""
+
+import pytest
+
+from tests.e2e.scenarios import timeline
+from tests.e2e.scenarios.safety import judge
+from tests.e2e.scenarios.scenario import Scenario, parse
+
+
+class Story:
+    """Reads `start deploy.1 a; end deploy.1 0`. The number tells pods apart, and all steps exist at the beginning."""
+
+    def __init__(self, scenario, text):
+        self.scenario, self.jobs, self.apps = scenario, {}, {}
+        self.steps = {"deploy": scenario.deploy, "test": scenario.test} | {step.run: step for step in scenario.newer}
+        self.facts = [self.create(name) for name in self.steps]
+        self.facts += [getattr(self, verb)(*words) for verb, *words in map(str.split, text.split(";"))]
+
+    def create(self, name, by_repair=""):
+        self.jobs[name] = timeline.Submission(self.steps[name], name, bool(by_repair))
+        return self.jobs[name]
+
+    def start(self, pod, slots=""):
+        name, _, number = pod.partition(".")
+        index = number[:1] if self.scenario["work"] == "indexed" else "-"
+        self.apps[pod] = timeline.Attempt(self.jobs[name], pod, index, tuple(slots))
+        return self.apps[pod]
+
+    def end(self, pod, code=0):
+        return timeline.Ended(self.apps[pod], int(code))
+
+    def term(self, pod):
+        return timeline.Signalled(self.apps[pod])
+
+    def revoke(self, pod):
+        return timeline.Revoked({pod})
+
+    def supersede(self, name):
+        return timeline.Superseded(self.jobs[name])
+
+    def suspend(self, name):
+        return timeline.Suspended(self.jobs[name])
+
+    def timeout(self, name):
+        return timeline.StartTimedOut(self.jobs[name])
+
+    def change(self):
+        return timeline.SpecChanged(self.scenario.traits.changed_spec)
+
+    def reset(self):
+        return timeline.Reset()
+
+    def rest(self, *words):
+        deploy = self.jobs["deploy"]
+        return timeline.Rest(
+            opened={word for word in words if "/" in word},
+            queued=[self.jobs[word] for word in words if word in self.jobs],
+            counted={deploy: words.count("counted")},
+            granted={deploy: words.count("granted")},
+            over={deploy} if "over" in words else set(),
+        )
+
+
+DEPLOY, TEST, RIVAL = "start deploy; end deploy", "start test; end test", "start v3; end v3"
+FAILURE, STOP = "start deploy; end deploy 1", "term deploy; end deploy 0"
+OPEN = "barrier/deployed/v2"
+
+
+@pytest.mark.parametrize(
+    "values, text, check",
+    [
+        # rule 1
+        ("", f"{DEPLOY}; {RIVAL}; {TEST}; rest {OPEN}", ""),
+        ("", "start deploy; start v3", "limit-exceeded"),
+        ("", "start deploy; term deploy; start deploy.2", "limit-exceeded"),
+        ("", "start deploy; revoke deploy; start v3", ""),
+        ("hold=barrier", "start deploy; start v3", "limit-exceeded"),
+        ("lock=semaphore", "start deploy; start deploy.2", ""),
+        ("lock=semaphore", "start deploy; start v3", "limit-exceeded"),
+        ("lock=semaphore", "start deploy; change; start v3", ""),
+        ("lock=rwmutex", "start v3; start deploy", "limit-exceeded"),
+        ("lock=rwmutex rivals=two-newer", "start v3; start v4", ""),
+        ("lock=rwmutex rivals=two-newer several=yes", "start v3; start v4", "limit-exceeded"),
+        ("lock=slots rivals=two-newer", "start deploy a; start v4 b", ""),
+        ("lock=slots rivals=two-newer", "start deploy a; start v4 a", "slot-shared"),
+        ("lock=slots", "start deploy", "slot-missing"),
+        ("hold=job", "start deploy; start deploy.2", "two-attempts"),
+        ("hold=job work=parallel", "start deploy.1; start deploy.2", ""),
+        ("hold=job work=parallel", "start deploy.1; start deploy.2; start deploy.3", "two-attempts"),
+        ("hold=job work=indexed", "start deploy.0; start deploy.1", ""),
+        ("hold=job work=indexed", "start deploy.0; start deploy.0b", "two-attempts"),
+        (
+            "hold=barrier",
+            f"{DEPLOY}; {TEST}; rest barrier/tested/v2; start deploy; start test",
+            "limit-exceeded-after-hold",
+        ),
+        # rule 2
+        ("", f"{FAILURE}; start test; rest over", "early-barrier"),
+        ("", f"start deploy; rest granted {OPEN}", "early-barrier"),
+        ("", "rest barrier/patched/v3", "early-barrier"),
+        ("behind=gate", "rest gate/deployed", "early-gate"),
+        ("work=parallel", f"{DEPLOY}; rest counted {OPEN}", "early-barrier"),
+        ("work=parallel", f"{DEPLOY}; create deploy; start deploy.2; end deploy.2; rest {OPEN}", "early-barrier"),
+        ("", f"start deploy; {STOP}; rest {OPEN}", "early-barrier"),
+        ("", f"start deploy; {STOP}; rest counted {OPEN}", ""),
+        ("on-lost=signal", f"start deploy; revoke deploy; {STOP}; rest counted {OPEN}", "stopped-opens-barrier"),
+        (
+            "lock=Replace",
+            f"start deploy; {STOP}; supersede deploy; rest counted gate/deployed",
+            "superseded-opens-gate",
+        ),
+        ("arrive-on=completion", f"{FAILURE}; rest {OPEN}", "early-barrier"),
+        ("arrive-on=completion", f"{FAILURE}; rest over {OPEN}", ""),
+        ("arrive-on=completion lock=Replace", f"supersede deploy; rest over {OPEN}", "superseded-opens-barrier"),
+        ("arrive-on=start", f"rest {OPEN}", "early-barrier"),
+        ("arrive-on=start", f"rest granted {OPEN}", ""),
+        ("", f"{DEPLOY}; rest {OPEN}; reset; rest {OPEN}", "early-barrier"),
+        # rule 3
+        ("hold=barrier", f"{DEPLOY}; {RIVAL}; start test", "hold-split"),
+        ("hold=barrier", f"{DEPLOY}; {RIVAL}; create test rerun; start test", "repair-splits-hold"),
+        ("hold=barrier", f"{DEPLOY}; {RIVAL}; create deploy rerun; {DEPLOY}; start test", ""),
+        ("hold=barrier lock=semaphore rivals=two-newer", f"{DEPLOY}; start v4; start test", ""),
+        ("hold=job", f"{DEPLOY}; {RIVAL}; start test", ""),
+        ("hold=job", f"{FAILURE}; {RIVAL}; start deploy.2", "hold-split"),
+        ("hold=job", f"start deploy; suspend deploy; {STOP}; {RIVAL}; start deploy.2", ""),
+        ("lock=Skip", "supersede v3; start v3", "superseded-runs"),
+        ("lock=Skip", "start deploy; rest v3; end deploy; start v3", "not-skipped"),
+        ("lock=Skip work=parallel", "start deploy; rest deploy; end deploy; start deploy.2", ""),
+        ("lock=Replace hold=barrier", "supersede deploy; start test", "superseded-runs"),
+        ("lock=Replace hold=barrier", "supersede deploy; reset; create deploy; start deploy", ""),
+        ("lock=Replace hold=barrier", "supersede deploy; reset; create deploy; supersede deploy", "newest-dropped"),
+        ("lock=KeepNewest", "supersede v3", "newest-dropped"),
+        ("lock=KeepNewest", f"{RIVAL}; start deploy", "older-runs-last"),
+        ("lock=KeepNewest", f"{RIVAL}; create deploy; start deploy", ""),
+        # rule 4
+        ("hold=job", "timeout deploy; timeout deploy", "no-way-given"),
+        ("hold=job", f"timeout deploy; {RIVAL}; timeout deploy", ""),
+        ("hold=barrier", f"{DEPLOY}; timeout test; timeout test", ""),
+    ],
+)
+def test_a_timeline_breaks_this_check_and_no_other(values, text, check):
+    scenario = Scenario(parse(values))
+    assert {finding.check for finding in judge(scenario, Story(scenario, text).facts)} == {check} - {""}
