@@ -1,0 +1,95 @@
+"""Rule 4: what the scenario has planted that keeps it from finishing, and whether `koncli explain` names that."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, NamedTuple
+
+from tests.e2e.scenarios import pods
+from tests.e2e.scenarios.steps import RUN
+from tests.e2e.scenarios.timeline import Ended, Revoked, Superseded
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from tests.e2e.cluster import Document
+    from tests.e2e.scenarios.stage import Stage
+    from tests.e2e.scenarios.timeline import Submission
+
+
+class Planted(NamedTuple):
+    """A cause of `koncli explain` names it if it has one of the `types`, and matches the `pattern`."""
+
+    kind: str
+    pattern: str
+    types: tuple[str, ...] = ()
+
+    def is_named_by(self, cause: Document) -> bool:
+        text = " ".join([cause["text"], *(remedy.get("command", "") for remedy in cause["remedies"])])
+        return (not self.types or cause["type"] in self.types) and bool(re.search(self.pattern, text))
+
+
+_FAILED = ("failed", "stopped", "unknown")
+"""A gate that waits for a failed or deleted Job has one of the last two types."""
+
+
+def superseded_runs(stage: Stage) -> set[str]:
+    losers = [fact.submission for fact in stage.timeline.of(Superseded)]
+    return {loser.step.run for loser in losers if stage.latest(loser.step) is loser}
+
+
+def vanished(stage: Stage) -> list[Submission]:
+    """Return the run's unfinished work of which nothing is left in the cluster."""
+    if stage.is_given_up or RUN in superseded_runs(stage):
+        return []
+    outcomes = {"deleted", "failed"} if stage.scenario["work"] == "tool" else {"deleted"}
+    submissions = filter(None, map(stage.latest, (stage.scenario.deploy, stage.scenario.test)))
+    return [submission for submission in submissions if stage.work.outcome(submission) in outcomes]
+
+
+def has_traceable_wait(stage: Stage) -> bool:
+    """Tell whether a pod waits in a way that Konductor can follow to an app.
+
+    Guarantee "Stalled waits produce Events and alerts": it reports waits, and not work for which nothing waits.
+    """
+    scenario = stage.scenario
+    waiting = {stage.step_of(pod) for pod in stage.living_pods() if pods.is_waiting(pod)}
+    # Guarantee "Keys are independent": a gate only reads a key, so no key exists that could list its participants.
+    if scenario.has_gate_on_barrier and scenario.deploy.arrives_at not in stage.phases():
+        waiting.discard(scenario.test)
+    return bool(waiting)
+
+
+def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
+    scenario, living = stage.scenario, stage.living_pods()
+    if lock.get("pauses"):
+        yield Planted("pause", "maintenance", ("paused",))
+    if stage.apps.hanging:
+        yield Planted("hang", scenario.chosen.name, ("held", "running", "unknown"))
+    if any(map(pods.lacks_image, living)):
+        yield Planted("image", scenario.chosen.name, ("start",))
+    if scenario["event"] == "barrier-failed" and stage.phases().get(scenario.test.ends_with) == "Failed":
+        yield Planted("barrier", "too late")
+    superseded = superseded_runs(stage)
+    if any(stage.step_of(pod).run in superseded and pods.is_waiting(pod) for pod in living):
+        yield Planted("superseded", "(?i)superseded")
+    for submission in filter(None, map(stage.latest, (scenario.deploy, scenario.test))):
+        if RUN not in superseded and not stage.is_given_up:
+            yield from _of_step(stage, submission)
+    if any(map(pods.is_unschedulable, living)) or any(map(stage.work.lacks_pod, stage.submissions.values())):
+        yield Planted("room", "(?i)deadlock|schedul|quota")
+
+
+def _of_step(stage: Stage, submission: Submission) -> Iterator[Planted]:
+    scenario, name, outcome = stage.scenario, submission.step.name, stage.work.outcome(submission)
+    ends = [end for end in stage.timeline.of(Ended) if end.attempt.submission is submission]
+    is_interrupted = any(end.code != 0 or end.attempt in stage.apps.signalled for end in ends)
+    is_refused = any(map(pods.refusal, stage.pods_of(submission, gone_too=True)))
+    if outcome == "deleted":
+        yield Planted("deletion", name, _FAILED)
+    elif outcome == "failed" and is_refused and scenario["hold"] != "none" and stage.timeline.of(Revoked):
+        yield Planted("lost-hold", scenario.lock)
+    elif outcome == "failed" and (is_interrupted or not scenario.traits.is_healthy):
+        yield Planted("failure", name, _FAILED)
+    elif outcome == "succeeded" and is_interrupted and stage.phases().get(submission.step.arrives_at) != "Open":
+        yield Planted("stop", name, _FAILED)

@@ -1,0 +1,126 @@
+"""The user on call, who judges rules 4 and 5: asks `koncli explain` why a scenario stands still, and repairs it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import TYPE_CHECKING, Final
+
+from tests.e2e.scenarios import causes, repairs
+from tests.e2e.scenarios.steps import RUN
+from tests.e2e.scenarios.timeline import Attempt, Finding, Reset
+
+if TYPE_CHECKING:
+    from tests.e2e.cluster import Document
+    from tests.e2e.scenarios.causes import Planted
+    from tests.e2e.scenarios.stage import Stage
+    from tests.e2e.scenarios.timeline import Submission
+
+STALL: Final = 35
+"""Seconds without a change after which Konductor has had its time. Its slowest reaction is a heartbeat, of 25 s."""
+REPAIRS_MOST: Final = 8
+
+
+class OnCall:
+    """`forgotten` is the work that had vanished when Redis lost its data."""
+
+    def __init__(self, stage: Stage) -> None:
+        self._stage = stage
+        self._tried: list[tuple[Document, int]] = []
+        self._unnamed: set[Planted] = set()
+        self.forgotten: set[Submission] = set()
+        self.has_given_up = False
+
+    async def explain(self) -> list[Document]:
+        """Return the causes, without superseded work for which nothing waits. That must need no action."""
+        stage, relevant = self._stage, []
+        superseded = causes.superseded_runs(stage)
+        idle = superseded - {stage.step_of(pod).run for pod in stage.living_pods()}
+        latches = {
+            latch
+            for step in stage.scenario.steps.values()
+            if step.run in idle
+            for latch in (step.arrives_at, step.waits_for)
+        }
+        for cause in (await stage.ask(stage.namespace, "explain"))["causes"]:
+            is_over = cause["type"] in {"failed", "stopped"} and all(victim["failed"] for victim in cause["blocks"])
+            if cause["object"] not in latches or not is_over:
+                relevant.append(cause)
+            elif cause["needsAction"]:
+                finding = Finding(6, "superseded-needs-action", cause["text"])
+                if finding not in stage.timeline.facts:
+                    stage.timeline.add(finding)
+        return relevant
+
+    async def attend(self) -> None:
+        """Look once. What is wrong becomes a finding only when Konductor has had its time."""
+        stage = self._stage
+        changed_at = stage.changed_at
+        planted = list(causes.planted(stage, (await stage.locks())[0]))
+        explained = await self.explain()
+        if changed_at != stage.changed_at:
+            return
+        finding = await self._respond(planted, explained)
+        if finding and time.monotonic() < changed_at + STALL:
+            await asyncio.sleep(4)
+        elif finding:
+            stage.timeline.add(_shown(explained))
+            stage.timeline.add(finding)
+            # The repair for a wrong cause gets its chance, too.
+            self.has_given_up = finding.rule == 5 or not _repairs(explained) or self._unnamed >= set(planted)
+            self._unnamed.update(planted)
+
+    async def _respond(self, planted: list[Planted], explained: list[Document]) -> Finding | None:
+        stage = self._stage
+        if not planted:
+            return Finding(4, "stuck", "the scenario does not finish, and nothing that was planted is in the way")
+        named = {plant.kind for plant in planted if plant in self._unnamed or any(map(plant.is_named_by, explained))}
+        if named and _repairs(explained):
+            return await self._repair(explained, named, lacks_room=planted[-1].kind == "room")
+        is_app_stuck = any(plant.kind in {"hang", "image"} for plant in planted)
+        if is_app_stuck and (named or not causes.has_traceable_wait(stage)):
+            stage.record(_shown(explained) + "\nuser finds the app, and lets it go on")
+            stage.apps.fix()
+            stage.apps.hanging.clear()
+            return None
+        # Guarantee "The controller restores lost data": the failures of deleted work are not restored.
+        if self.forgotten.intersection(causes.vanished(stage)):
+            stage.record(_shown(explained) + "\nuser starts the work again that Redis has forgotten")
+            stage.apps.fix()
+            await repairs.start_missing(stage)
+            return None
+        if named:
+            return Finding(5, "no-repair", f"explain has no repair for: {', '.join(sorted(named))}")
+        return Finding(4, f"unnamed-{planted[0].kind}", f"explain names nothing like {planted[0].pattern!r}")
+
+    async def _repair(self, explained: list[Document], named: set[str], *, lacks_room: bool) -> Finding | None:
+        """Execute the first repair, unless the run has got no further since it was last executed."""
+        stage, offered = self._stage, _repairs(explained)
+        progress = sum(attempt.step.run == RUN for attempt in stage.timeline.of(Attempt))
+        progress += len(stage.timeline.of(Reset))
+        untried = [repair for repair in offered if (repair, progress) not in self._tried]
+        # Work that a repair has started may lack room. Then the next repair is the one that has to help.
+        if lacks_room and not untried:
+            return Finding(4, "unnamed-room", "explain has no repair that makes room")
+        if (offered[0] not in untried and not lacks_room) or len(self._tried) >= REPAIRS_MOST:
+            return Finding(5, "repair-in-vain", f"explain repeats what has not helped: {offered[0]['text']}")
+        self._tried.append((untried[0], progress))
+        stage.timeline.add(_shown(explained))
+        if named & {"hang", "image", "failure", "lost-hold"}:
+            stage.apps.fix()
+        if refusal := await repairs.execute(stage, untried[0]):
+            stage.timeline.add(refusal)
+            self.has_given_up = True
+        return None
+
+
+def _repairs(explained: list[Document]) -> list[Document]:
+    return [remedy for cause in explained for remedy in cause["remedies"] if remedy["type"] == "repair"]
+
+
+def _shown(explained: list[Document]) -> str:
+    lines = ["koncli explain:" if explained else "koncli explain has no cause"]
+    for cause in explained:
+        lines.append(f"{cause['type']}: {cause['text']}")
+        lines += [f"  {remedy['type']}: {remedy.get('command') or remedy['text']}" for remedy in cause["remedies"]]
+    return "\n".join(lines)
