@@ -155,7 +155,7 @@ async def _read_conflicts(stage: Stage) -> None:
     known = {fact.event for fact in stage.timeline.of(Superseded)}
     for event in await stage.ask(stage.host, "events", stage.scenario.lock) or []:
         if event["type"] == "superseded" and event["id"] not in known:
-            stage.timeline.add(Superseded(_submission_of(stage, event["holder"]), event["id"]))
+            stage.timeline.add(Superseded(_submission_of(stage, event["holder"]), event["holder"], event["id"]))
 
 
 def _submission_of(stage: Stage, holder: str) -> Submission:
@@ -171,7 +171,7 @@ def _submission_of(stage: Stage, holder: str) -> Submission:
 def _snapshot(stage: Stage, lock: Document) -> Rest:
     rest = Rest(opened={latch for latch, phase in stage.phases().items() if phase == "Open"})
     rest.holders = [lease["holder"] for lease in lock["holders"]]
-    rest.queued = [_submission_of(stage, waiter["holder"]) for waiter in lock["waiters"]]
+    rest.queued = [_submission_of(stage, waiter.get("pod") or waiter["holder"]) for waiter in lock["waiters"]]
     for submission in stage.submissions.values():
         rest.counted[submission] = stage.work.counted(submission)
         rest.granted[submission] = sum(map(pods.is_granted, stage.pods_of(submission, gone_too=True)))

@@ -70,10 +70,11 @@ class Ended:
 @dataclass
 class Superseded:
     submission: Submission
+    holder: str = ""
     event: str = ""
 
     def __str__(self) -> str:
-        return f"koncli events reports {self.submission.step.name} as superseded"
+        return f"koncli events reports {self.holder} as superseded"
 
 
 @dataclass
