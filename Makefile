@@ -10,7 +10,7 @@ RUNS ?= 1
 # The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
 SEEDS ?= 1
 WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
-.PHONY: help demo test test-all test-extended test-images test-cluster coverage mutants test-fast test-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster scenarios coverage mutants test-fast test-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -21,11 +21,20 @@ OLDEST_REDIS = $(shell sed -n 's/^dependencies = .*"redis>=\([0-9.]*\).*/\1/p' p
 # What `make bench BENCH_ARGS='--quick --only handover'` adds to the benchmarks' command line.
 BENCH_ARGS ?=
 BENCH := .venv-bench
-# For `make test-cluster`: the version of its throwaway cluster. Or the kubeconfig's context of a cluster that the tests
-# may change, and the command that loads an image into it, such as 'minikube image load'.
+# For `make test-cluster` and `make scenarios`: the version of the throwaway cluster. Or the kubeconfig's context of a cluster
+# that the tests may change, and the command that loads an image into it, such as 'minikube image load'.
 KUBERNETES ?=
 E2E_CONTEXT ?=
 E2E_LOAD ?=
+# tests/e2e/scenarios/README.md explains these variables of `make scenarios`. The environment does not set them: MORE is
+# also a setting of the pager.
+SEED := 1
+ONLY :=
+WITH :=
+MORE :=
+AT_ONCE :=
+SCENARIOS = --seed='$(SEED)' --only='$(ONLY)' --with='$(WITH)' $(MORE:%=--more=%) $(AT_ONCE:%=--at-once=%)
+ON_CLUSTER = $(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --context='$(E2E_CONTEXT)' --load='$(E2E_LOAD)'
 # What `make images` builds with, and the registry in the images' names.
 DOCKER ?= docker
 IMAGES ?= $(shell sed -n 's/^  registry: //p' deploy/chart/values.yaml)
@@ -60,7 +69,12 @@ test-images: $(VENV)/.all tools ## build packages, chart and images, and run the
 	$(BIN)/python -m pytest tests/images $(PYTEST_ARGS)
 
 test-cluster: $(VENV)/.all tools ## build the images and run tests/e2e on a throwaway cluster; PYTEST_ARGS='-m core' for the core
-	$(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --context='$(E2E_CONTEXT)' --load='$(E2E_LOAD)' -- $(PYTEST_ARGS)
+	$(ON_CLUSTER) -- $(PYTEST_ARGS)
+
+scenarios: $(VENV)/.all tools ## try the features of pods together on a throwaway cluster, in all pairs; SEED=2 for others
+	@$(BIN)/python -m tests.e2e.scenarios --list $(SCENARIOS)
+	@$(ON_CLUSTER) --module=tests.e2e.scenarios -- $(SCENARIOS) \
+	  $(foreach name,KUBERNETES E2E_CONTEXT E2E_LOAD,--repeat-with='$(name)=$($(name))')
 
 test-fast: $(VENV)/.all ## run the tests that start no servers, in less than half a minute
 	$(PYTEST) -m 'not server' tests/core tests/flows tests/webhook tests/docs $(PYTEST_ARGS)

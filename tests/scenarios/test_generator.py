@@ -1,0 +1,58 @@
+"""The scenarios of a seed, and the options of `make scenarios` that choose others."""
+
+from itertools import combinations
+
+import pytest
+from click.testing import CliRunner
+
+from tests.e2e.scenarios.__main__ import choose, main
+from tests.e2e.scenarios.runner import waves
+from tests.e2e.scenarios.scenario import all_pairs, at_random, conflict
+from tests.e2e.scenarios.table import TABLE
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.extended(after=1)
+def test_every_two_values_that_go_together_meet(seed):
+    values = [(dimension, name) for dimension in TABLE for name in TABLE[dimension]]
+    valid = {pair for pair in combinations(values, 2) if len(dict(pair)) == 2 and not conflict(dict(pair))}
+    assert {pair for scenario in all_pairs(seed) for pair in combinations(scenario.values.items(), 2)} == valid
+
+
+def test_the_seed_alone_chooses_the_scenarios():
+    first, again, other = ([str(scenario) for scenario in at_random(seed, 5, {})] for seed in (1, 1, 2))
+    assert first == again != other
+
+
+def test_the_printed_values_repeat_a_scenario():
+    scenarios = at_random(1, 30, {})
+    repeated = choose(2, "; ".join(map(str, scenarios)), "", None)
+    assert [scenario.values for scenario in repeated] == [scenario.values for scenario in scenarios]
+
+
+def test_random_scenarios_have_the_fixed_values():
+    scenarios = choose(1, "", "hold=job lock=Skip", 20)
+    assert [(scenario["hold"], scenario["lock"]) for scenario in scenarios] == [("job", "Skip")] * 20
+
+
+def test_each_scenario_is_in_one_wave_of_its_own_outage_that_fits_the_cluster():
+    planned = list(waves(at_random(1, 50, {}), 4))
+    assert sorted(number for wave in planned for number in wave.members) == list(range(1, 51))
+    assert all(len(wave.members) <= 4 for wave in planned)
+    assert all(member.traits.outage is wave.outage for wave in planned for member in wave.members.values())
+
+
+@pytest.mark.parametrize(
+    "options, message",
+    [
+        (["--only", "lok=Skip"], "'lok' is no dimension; choose from work,"),
+        (["--only", "lock=skip"], "lock has no value 'skip'; choose from Queue, Skip,"),
+        (["--only", "work=tool hold=job"], "hold=job does not go with work=tool"),
+        (["--with", "work=tool hold=job"], "hold=job does not go with work=tool"),
+        (["--only", "hold=job", "--more", "3"], "leave out WITH and MORE"),
+        (["--only", ";"], "no scenario is chosen"),
+    ],
+)
+def test_wrong_options_are_refused_before_a_cluster_starts(options, message):
+    result = CliRunner().invoke(main, ["--list", *options])
+    assert (result.exit_code, message in result.output) == (1, True)
