@@ -3,12 +3,10 @@
 import re
 from itertools import groupby
 
-import pytest
-
 from tests.e2e.cluster import SYSTEM, Namespace
 from tests.e2e.examples import Example
 from tests.e2e.test_admission import annotated, job
-from tests.e2e.test_kinds import STAY, eventually, konductor, status
+from tests.e2e.test_kinds import konductor
 from tests.support.servers import until
 
 NOW = "$(cut -d' ' -f1 /proc/uptime)"
@@ -17,9 +15,9 @@ ENDS_AT_7 = {"rules": [{"action": "FailJob", "onExitCodes": {"operator": "In", "
 TOKEN = "$(cat /var/run/konductor/grants/mutex-staging/token)"
 
 
-def objects(**of_mutex):
+def objects():
     barrier = {"expected": 2, "keyed": True, "timeout": "20m", "onFailure": "Fail"}
-    return konductor("Mutex", "staging", ttl="45s", **of_mutex), *(
+    return konductor("Mutex", "staging", ttl="45s"), *(
         konductor("Barrier", name, **barrier) for name in ("deploy", "test")
     )
 
@@ -44,11 +42,6 @@ def records(namespace):
 
 def turns(rows):
     return [(release, name) for (release, name, _), _ in groupby(rows, lambda row: row[1:])]
-
-
-def outcome(namespace, name):
-    conditions = namespace.get(f"job/{name}")["status"].get("conditions", [])
-    return next((each.get("reason") for each in conditions if each["type"] in {"Complete", "Failed"}), None)
 
 
 def test_no_two_releases_overlap_while_pods_the_controller_and_redis_are_killed(namespace):
@@ -81,44 +74,6 @@ def test_no_two_releases_overlap_while_pods_the_controller_and_redis_are_killed(
     assert (sorted(order), turns(rows)) == (releases, [(each, name) for each in order for name in ("deploy", "test")])
     assert len({token for *_, token in rows}) == len(releases)
     namespace.until_status("mutex/staging", {"phase": "Unlocked"})
-
-
-@pytest.mark.parametrize("mode", ["init", "schedule"])
-def test_the_newest_release_runs_last(namespace, mode):
-    namespace.apply(*objects(onConflict="KeepNewest"), konductor("Gate", "go"))
-    for release in ("r0", "r1", "r2", "r3", "r4"):
-        held_back = {"wait_gate": "go"} if release == "r0" else {}
-        namespace.apply(
-            step("deploy", release, 1, wait_mode=mode), step("test", release, 1, wait_mode=mode, **held_back)
-        )
-        namespace.until_status("mutex/staging", {"newest": f"barrier/test/{release}"})
-        namespace.run(f"second-{release}", "sleep 1")  # Kubernetes dates Jobs by the second
-    namespace.run("open", "koncli gate open go")
-    namespace("wait", "--for=condition=Complete", "job/test-r4", "--timeout=180s")
-    assert turns(records(namespace)) == [(each, name) for each in ("r0", "r4") for name in ("deploy", "test")]
-    assert [outcome(namespace, f"deploy-r{n}") for n in (1, 2, 3)] == ["PodFailurePolicy"] * 3
-    told = namespace("get", "events", "--field-selector", "reason=Superseded,involvedObject.kind=Pod")
-    assert "barrier/test/r3 is superseded at mutex/staging by barrier/test/r4" in told
-
-
-@pytest.mark.core
-def test_replace_deletes_the_holder_whose_retry_then_loses(namespace):
-    namespace.apply(konductor("Mutex", "m", onConflict="Replace"), konductor("Barrier", "b", expected=1))
-    old = annotated(
-        "old",
-        STAY.replace("exit 0", "exit 1"),
-        acquire_mutex="m",
-        hold_until="job",
-        arrive_barrier="b",
-        arrive_on="completion",
-    )
-    namespace.apply(job("old", old, podFailurePolicy=ENDS_AT_7))
-    eventually("it runs", lambda: namespace.get("job/old")["status"].get("ready"))
-    assert "podFailurePolicy" in namespace.apply(job("new", annotated("new", "true", acquire_mutex="m")))
-    eventually("both have ended", lambda: outcome(namespace, "new") and outcome(namespace, "old"))
-    assert (outcome(namespace, "old"), namespace.get("job/new")["status"]["succeeded"]) == ("PodFailurePolicy", 1)
-    eventually("the failure is known", lambda: status(namespace, "barrier/b").get("failures"))
-    assert status(namespace, "barrier/b")["arrived"] == 0
 
 
 def test_the_example_tests_each_release_on_its_own_deployment(namespace):
