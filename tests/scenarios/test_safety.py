@@ -32,6 +32,9 @@ class Story:
     def term(self, pod):
         return timeline.Signalled(self.apps[pod])
 
+    def evict(self):
+        return timeline.Interference("evicts")
+
     def revoke(self, pod):
         return timeline.Revoked({pod})
 
@@ -62,7 +65,7 @@ class Story:
 
 
 DEPLOY, TEST, RIVAL = "start deploy; end deploy", "start test; end test", "start v3; end v3"
-FAILURE, STOP = "start deploy; end deploy 1", "term deploy; end deploy 0"
+FAILURE, STOP = "start deploy; end deploy 1", "evict; term deploy; end deploy 0"
 OPEN = "barrier/deployed/v2"
 
 
@@ -72,7 +75,7 @@ OPEN = "barrier/deployed/v2"
         # rule 1
         ("", f"{DEPLOY}; {RIVAL}; {TEST}; rest {OPEN}", ""),
         ("", "start deploy; start v3", "limit-exceeded"),
-        ("", "start deploy; term deploy; start deploy.2", "limit-exceeded"),
+        ("", "start deploy; evict; term deploy; start deploy.2", "limit-exceeded"),
         ("", "start deploy; revoke deploy; start v3", ""),
         ("hold=barrier", "start deploy; start v3", "limit-exceeded"),
         ("lock=semaphore", "start deploy; start deploy.2", ""),
@@ -84,6 +87,8 @@ OPEN = "barrier/deployed/v2"
         ("lock=slots rivals=two-newer", "start deploy a; start v4 b", ""),
         ("lock=slots rivals=two-newer", "start deploy a; start v4 a", "slot-shared"),
         ("lock=slots", "start deploy", "slot-missing"),
+        ("lock=slots", "start deploy z", "slot-missing"),
+        ("lock=slots", "start v3 aa", "slot-missing"),
         ("hold=job", "start deploy; start deploy.2", "two-attempts"),
         ("hold=job work=parallel", "start deploy.1; start deploy.2", ""),
         ("hold=job work=parallel", "start deploy.1; start deploy.2; start deploy.3", "two-attempts"),
@@ -132,7 +137,14 @@ OPEN = "barrier/deployed/v2"
         ("lock=KeepNewest", "supersede v3", "newest-dropped"),
         ("lock=KeepNewest", f"{RIVAL}; start deploy", "older-runs-last"),
         ("lock=KeepNewest", f"{RIVAL}; create deploy; start deploy", ""),
-        # rule 4
+        ("lock=Skip", "supersede deploy; supersede test; supersede v3", "newest-dropped"),
+        ("lock=Replace", "start deploy; rest v3; end deploy", "older-goes-on"),
+        ("lock=Replace", "start deploy; term deploy; rest v3; end deploy 143", ""),
+        ("lock=KeepNewest", "start deploy; rest v3; end deploy", ""),
+        ("lock=KeepNewest rivals=two-newer", "rest v3 v4; start v3", "older-goes-on"),
+        # rules 4 and 6
+        ("", "start deploy; term deploy", "needless-stop"),
+        ("lock=KeepNewest", "start deploy; supersede deploy; term deploy", "needless-stop"),
         ("hold=job", "timeout deploy; timeout deploy", "no-way-given"),
         ("hold=job", f"timeout deploy; {RIVAL}; timeout deploy", ""),
         ("hold=barrier", f"{DEPLOY}; timeout test; timeout test", ""),

@@ -148,8 +148,12 @@ class Director:
                 stage.timeline.add(Finding(6, "held-at-end", f"all work has ended, and the locks list {left}"))
                 break
             await asyncio.sleep(2)
-        await self._on_call.explain()
+        explained = await self._on_call.explain()
         if self._scenario.traits.is_healthy:
+            for cause in explained:
+                if cause["needsAction"]:
+                    check = "superseded-needs-action" if stage.timeline.of(Superseded) else "false-cause"
+                    stage.timeline.add(Finding(6, check, cause["text"]))
             assert any(self._scrapes), "the controller has no metrics of this scenario"
             check = "alert-after-superseded" if stage.timeline.of(Superseded) else "alert"
             for alert in await asyncio.to_thread(alerts_met, self._scrapes):

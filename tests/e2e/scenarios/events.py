@@ -8,7 +8,7 @@ from tests.e2e.generated_jobs import jobs
 from tests.e2e.scenarios import pods
 from tests.e2e.scenarios.rest import settle
 from tests.e2e.scenarios.steps import RUN
-from tests.e2e.scenarios.timeline import Finding, Reset, Revoked, SpecChanged, Suspended
+from tests.e2e.scenarios.timeline import Finding, Interference, Reset, Revoked, SpecChanged, Suspended
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document
@@ -31,7 +31,7 @@ def _target(stage: Stage) -> tuple[Submission, Document]:
 
 async def evict(stage: Stage) -> None:
     name = pods.name(_target(stage)[1])
-    stage.record(f"user evicts {name}")
+    stage.record(Interference(f"evicts {name}"))
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
     await stage.api.request("POST", "Pod", f"{name}/eviction", eviction)
 

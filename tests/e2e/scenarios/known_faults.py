@@ -105,7 +105,7 @@ OF_HOLDS: Final = {
 OF_SUPERSEDED_WORK: Final = {
     "task-is-as-new-as-its-pod": Fault(
         "A retry or a later pod of an old run, without a Job, supersedes a newer run.",
-        "(newest-dropped|older-runs-last|superseded-runs):",
+        "(newest-dropped|older-runs-last|older-goes-on|superseded-runs):",
         where=f"{_NEWEST_WINS} work=tool",
         example="work=tool lock=Replace",
     ),

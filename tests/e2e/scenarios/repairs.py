@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from tests.e2e.scenarios.causes import superseded_runs, vanished
-from tests.e2e.scenarios.timeline import Finding
+from tests.e2e.scenarios.timeline import Finding, Interference
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document
@@ -48,7 +48,7 @@ IN_WORDS: Final = {
 
 async def execute(stage: Stage, repair: Document) -> Finding | None:
     """Return a finding if the repair cannot be executed."""
-    stage.record(f"user follows the advice: {repair['text']}")
+    stage.record(Interference(f"follows the advice: {repair['text']}"))
     if command := repair.get("command"):
         done = await stage.execute(command)
         if done.returncode or "nothing to do" in done.stderr:

@@ -170,6 +170,7 @@ def _submission_of(stage: Stage, holder: str) -> Submission:
 
 def _snapshot(stage: Stage, lock: Document) -> Rest:
     rest = Rest(opened={latch for latch, phase in stage.phases().items() if phase == "Open"})
+    rest.is_paused = bool(lock.get("pauses"))
     rest.holders = [lease["holder"] for lease in lock["holders"]]
     rest.queued = [_submission_of(stage, waiter.get("pod") or waiter["holder"]) for waiter in lock["waiters"]]
     for submission in stage.submissions.values():

@@ -1,4 +1,4 @@
-"""The rules that a timeline decides: 1 to 3, and that a pod which cannot start gives way.
+"""The rules that a timeline decides: 1 to 3, and parts of 4 and 6.
 
 Each exception quotes its heading in docs/guarantees.md.
 """
@@ -13,6 +13,7 @@ from tests.e2e.scenarios.timeline import (
     Attempt,
     Ended,
     Finding,
+    Interference,
     Reset,
     Rest,
     Revoked,
@@ -33,7 +34,16 @@ if TYPE_CHECKING:
 
 def judge(scenario: Scenario, facts: Iterable[object]) -> list[Finding]:
     state = State(scenario)
-    rules = (Limits(state), Order(state), Holds(state), Conflicts(state), GivingWay(state))
+    conflicts = Conflicts(state)
+    rules = (
+        Limits(state),
+        Order(state),
+        Holds(state),
+        conflicts,
+        Policies(state, conflicts),
+        GivingWay(state),
+        Peace(state),
+    )
     findings = []
     for fact in facts:
         state.note(fact)
@@ -122,7 +132,9 @@ class Limits:
         for other in state.holding[:-1]:
             if self._holder[other] != self._holder[fact] and set(other.slots) & set(fact.slots):
                 yield Finding(1, f"slot-shared{late}", f"{other.pod} and {fact.pod} use one slot")
-        if "slots" in state.spec and len(fact.slots) != fact.step.permits:
+        # Guarantee "A slot has one holder": a lease keeps a slot that is removed from the list.
+        listed = {*state.scenario.traits.lock_spec.get("slots", ()), *state.spec.get("slots", ())}
+        if listed and len(listed.intersection(fact.slots)) != fact.step.permits:
             yield Finding(1, "slot-missing", f"{fact.pod} asked for {fact.step.permits}, and has {fact.slots}")
         # Guarantee "Leases never exceed `permits`": attempts with a permit each may overlap, so only one lease counts.
         same = [user for user in leases[self._holder[fact]] if (user.step, user.index) == (fact.step, fact.index)]
@@ -255,7 +267,7 @@ class Conflicts:
     def __init__(self, state: State) -> None:
         self._state = state
         self._by_age: list[Submission] = []
-        self._repeats: set[Submission] = set()
+        self.repeats: set[Submission] = set()
         self._started: set[Submission] = set()
         self._skipped: set[Submission] = set()
 
@@ -268,7 +280,7 @@ class Conflicts:
                 # Guarantee "Older work never displaces newer": it dates Jobs, and leaves the age of a repeat open.
                 is_task_again = state.scenario["work"] == "tool" and any(old.step == step for old in self._by_age)
                 if fact.by_repair or is_task_again:
-                    self._repeats.add(state.competitor[fact])
+                    self.repeats.add(state.competitor[fact])
                 if fact.by_repair or state.competitor[fact] is fact:
                     self._by_age.append(fact)
             case Rest() if state.scenario.on_conflict == "Skip":
@@ -288,17 +300,71 @@ class Conflicts:
             yield Finding(3, "superseded-runs", f"{attempt.pod} starts after it was reported as superseded")
         elif competitor in self._skipped:
             yield Finding(3, "not-skipped", f"{attempt.pod} has waited while another had the mutex, and starts")
-        elif state.scenario.on_conflict in {"KeepNewest", "Replace"} and competitor not in self._repeats:
-            for newer in self._started.intersection(self._newer_than(competitor)) - self._repeats:
+        elif state.scenario.on_conflict in {"KeepNewest", "Replace"} and competitor not in self.repeats:
+            for newer in self._started.intersection(self.newer_than(competitor)) - self.repeats:
                 yield Finding(3, "older-runs-last", f"{attempt.pod} starts after {newer.step.name}, which is newer")
 
     def _may_lose(self, competitor: Submission) -> bool:
         if self._state.scenario.on_conflict == "Skip":
-            return any(other is not competitor for other in self._by_age)
-        return competitor in self._repeats or bool(self._newer_than(competitor))
+            return True  # age does not matter
+        return competitor in self.repeats or bool(self.newer_than(competitor))
 
-    def _newer_than(self, competitor: Submission) -> list[Submission]:
+    def newer_than(self, competitor: Submission) -> list[Submission]:
         return self._by_age[self._by_age.index(competitor) + 1 :] if competitor in self._by_age else self._by_age
+
+
+class Policies:
+    """Rule 3: `onConflict` ends what it should. Each check compares an outcome with the last state at rest."""
+
+    def __init__(self, state: State, conflicts: Conflicts) -> None:
+        self._state, self._conflicts = state, conflicts
+        self._rest = Rest()
+        self._signalled: set[Attempt] = set()
+        self._has_paused = False
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        match self._state.scenario.on_conflict, fact:
+            case _, Rest():
+                self._rest = fact
+                self._has_paused |= fact.is_paused
+            case _, Signalled(attempt):
+                self._signalled.add(attempt)
+            case "Skip", Superseded(submission) if not self._may_be_held():
+                yield Finding(3, "newest-dropped", f"{submission.step.name} is skipped at a free mutex")
+            case "KeepNewest" | "Replace", Attempt(submission) if submission in self._rest.queued:
+                if self._is_overtaken(submission):
+                    yield Finding(3, "older-goes-on", f"{fact.pod} has waited beside a newer request, and starts")
+            # Guarantee "A pause grants nothing": the holder goes on, and is asked to stop only after the pause.
+            case "Replace", Ended(attempt) if attempt not in self._signalled and not self._has_paused:
+                if attempt.pod not in self._state.revoked and self._is_overtaken(attempt.submission):
+                    yield Finding(3, "older-goes-on", f"{attempt.pod} was not stopped for a newer request")
+
+    def _may_be_held(self) -> bool:
+        state, rest = self._state, self._rest
+        others = [other for other in state.competitor if other not in rest.over and not state.is_superseded(other)]
+        return bool(rest.holders or rest.queued or others)
+
+    def _is_overtaken(self, submission: Submission) -> bool:
+        competitor, repeats = self._state.competitor, self._conflicts.repeats
+        newer = set(self._conflicts.newer_than(competitor[submission])) - repeats
+        return competitor[submission] not in repeats and any(competitor[other] in newer for other in self._rest.queued)
+
+
+class Peace:
+    """Rule 6: no app is stopped while all is well."""
+
+    def __init__(self, state: State) -> None:
+        self._scenario = state.scenario
+        self._is_well = self._scenario.traits.is_healthy and self._scenario.on_conflict != "Replace"
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        match fact:
+            case Interference() | Suspended() | Ended(code=1):
+                self._is_well = False
+            # Kubernetes stops the pods of a Job that has failed because one of them was superseded.
+            case Signalled(attempt) if attempt.step.width == 1 or self._scenario.on_conflict == "Queue":
+                if self._is_well:
+                    yield Finding(6, "needless-stop", f"{attempt.pod} gets TERM, and nothing has asked for that")
 
 
 class GivingWay:

@@ -78,6 +78,16 @@ class Superseded:
 
 
 @dataclass
+class Interference:
+    """The user does something that may stop apps."""
+
+    text: str
+
+    def __str__(self) -> str:
+        return f"user {self.text}"
+
+
+@dataclass
 class Suspended:
     submission: Submission
 
@@ -120,6 +130,7 @@ class Rest:
     """Nothing moves until the user or an app acts."""
 
     opened: set[str] = field(default_factory=set)
+    is_paused: bool = False
     holders: list[str] = field(default_factory=list)
     queued: list[Submission] = field(default_factory=list)
     counted: dict[Submission, int] = field(default_factory=dict)

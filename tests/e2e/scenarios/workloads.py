@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 from tests.e2e.cluster import PATIENCE
 from tests.e2e.generated_jobs import jobs
 from tests.e2e.scenarios import pods
-from tests.e2e.scenarios.timeline import Submission
+from tests.e2e.scenarios.timeline import Interference, Submission
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document
@@ -37,7 +37,7 @@ class Jobs:
 
     async def delete(self, submission: Submission) -> None:
         stage = self._stage
-        stage.record(f"user deletes {submission.step.name}")
+        stage.record(Interference(f"deletes {submission.step.name}"))
         await stage.api.request("DELETE", "Job", submission.step.name, {"propagationPolicy": "Background"})
         assert await stage.until(lambda: self.outcome(submission) == "deleted")
 
@@ -98,7 +98,7 @@ class Tool:
         await self._advance(submission)
 
     async def delete(self, submission: Submission) -> None:
-        self._stage.record(f"user deletes {submission.step.name}")
+        self._stage.record(Interference(f"deletes {submission.step.name}"))
         self._outcomes[submission] = "deleted"
         for pod in self._stage.pods_of(submission):
             await self._stage.api.request("DELETE", "Pod", pods.name(pod))
