@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -49,6 +50,19 @@ def _cluster(options: argparse.Namespace, folder: Path) -> AbstractContextManage
     )
 
 
+def _run(command: list[str]) -> int:
+    """Return a command's exit code. After Ctrl-C, which reaches it too, it has time to clean up in the cluster."""
+    with subprocess.Popen(command) as process:
+        try:
+            return process.wait()
+        except KeyboardInterrupt:
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(timeout=15)
+            return 128 + signal.SIGINT
+        finally:
+            process.kill()
+
+
 def main() -> int:
     """Return the exit code of pytest."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -65,7 +79,7 @@ def main() -> int:
     pytest = [sys.executable, "-m", *program, *options.pytest]
     try:
         with tempfile.TemporaryDirectory() as folder, _cluster(options, Path(folder)) as inside:
-            return subprocess.run([*inside, "env", *given, *pytest], check=False).returncode
+            return _run([*inside, "env", *given, *pytest])
     except (MissingProgramError, subprocess.CalledProcessError) as error:
         print(error, file=sys.stderr)
         return 1

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from tests.e2e import cluster
-from tests.e2e.scenarios.recorder import APP
+from tests.e2e.scenarios.recorder import APP, LABEL
 from tests.e2e.scenarios.steps import RUN
 
 if TYPE_CHECKING:
@@ -33,11 +33,15 @@ class Manifests:
     host: str
     recorder: str
     node: str
+    batch: str
+    """The value of `LABEL` on all namespaces of one `make scenarios`."""
 
     def namespaces(self) -> list[Document]:
         listed = [{"name": self.namespace, "labels": {"konductor.io/enabled": "true"}}]
         if self.host != self.namespace:
             listed.append({"name": self.host, "annotations": {"konductor.io/shared-with": self.namespace}})
+        for metadata in listed:
+            metadata.setdefault("labels", {})[LABEL] = self.batch
         return [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata} for metadata in listed]
 
     def lock(self) -> Document:

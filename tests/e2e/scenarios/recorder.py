@@ -17,6 +17,7 @@ from tests.support import needs
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
 
+LABEL: Final = "konductor-scenarios"
 APP: Final = """\
 exec 3<>/dev/tcp/$RECORDER/7000
 slots=`cat /var/run/konductor/grants/*/slot 2>/dev/null`
@@ -31,9 +32,9 @@ exit $code
 class Recorder:
     """`listeners` has a function for each namespace, which gets the number of an app and the words of its record."""
 
-    def __init__(self, relay: asyncio.subprocess.Process, address: str, node: str) -> None:
+    def __init__(self, relay: asyncio.subprocess.Process, name: str, address: str, node: str) -> None:
         self._relay = relay
-        self.address, self.node = address, node
+        self.name, self.address, self.node = name, address, node
         self.listeners: dict[str, Callable[[str, list[str]], None]] = {}
 
     def end(self, app: str, code: int) -> None:
@@ -54,10 +55,11 @@ class Recorder:
 
 @asynccontextmanager
 async def recording(name: str) -> AsyncIterator[Recorder]:
-    """Start the recorder in a new namespace."""
+    """Start the recorder in a new namespace. At the end, delete all that have its label, also after Ctrl-C."""
     namespace = Namespace(name)
     kubectl("create", "namespace", name)
     try:
+        kubectl("label", "namespace", name, f"{LABEL}={name}")
         namespace("create", "serviceaccount", "default", check=False)  # Kubernetes may not have made it yet
         namespace.apply(pod("recorder", "sleep infinity", env=[]))
         namespace("wait", "--for=condition=Ready", "pod/recorder", "--timeout=180s")
@@ -69,7 +71,7 @@ async def recording(name: str) -> AsyncIterator[Recorder]:
         try:
             assert await relay.stdout.readline() == b"listening\n", "the tests' image needs python and bash"
             async with asyncio.TaskGroup() as tasks:
-                recorder = Recorder(relay, running["status"]["podIP"], node)
+                recorder = Recorder(relay, name, running["status"]["podIP"], node)
                 listening = tasks.create_task(recorder.listen())
                 yield recorder
                 listening.cancel()
@@ -78,4 +80,4 @@ async def recording(name: str) -> AsyncIterator[Recorder]:
                 relay.kill()
             await relay.communicate()
     finally:
-        kubectl("delete", "namespace", name, "--wait=false")
+        kubectl("delete", "namespace", f"--selector={LABEL}={name}", "--wait=false", "--ignore-not-found")

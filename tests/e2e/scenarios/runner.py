@@ -102,7 +102,9 @@ async def _judge(number: int, stage: Stage, director: Director) -> Verdict:
     try:
         async with stage.set_up(), asyncio.timeout(LONGEST):
             await director.play()
-    except Exception:  # noqa: BLE001 - the other scenarios go on, and the report has the traceback
+    except Exception as error:  # the other scenarios go on, and the report has the traceback
+        if asyncio.current_task().cancelling() and not isinstance(error, ExceptionGroup):
+            raise asyncio.CancelledError from error  # Ctrl-C has ended kubectl's proxy too
         stage.timeline.add(traceback.format_exc())
         stage.timeline.add(Finding(4, "aborted", "the scenario could not be played; its timeline ends with the error"))
     findings = list(dict.fromkeys(safety.judge(stage.scenario, stage.timeline.facts) + stage.timeline.of(Finding)))

@@ -47,7 +47,7 @@ class Stage:
         session, recorder, self._redis_port, self._folder = cluster
         self.scenario, self.namespace = scenario, namespace
         self.host = f"{namespace}-host" if scenario["shared"] == "yes" else namespace
-        self.manifests = Manifests(scenario, namespace, self.host, recorder.address, recorder.node)
+        self.manifests = Manifests(scenario, namespace, self.host, recorder.address, recorder.node, recorder.name)
         self.api, self.host_api = Api(session, namespace, self._store), Api(session, self.host, self._store)
         self.timeline = Timeline()
         self.apps = Apps(self, recorder)
@@ -73,9 +73,9 @@ class Stage:
                     await self.create(manifest)
                 for manifest in objects:
                     await self.await_status(manifest)
-                await _read_when(self.api, "ServiceAccount", "default", "metadata")
+                await _read_when(self.api, "ServiceAccount", "default", "metadata", "uid")
                 for namespace, api in {self.host: self.host_api, self.namespace: self.api}.items():
-                    secret = await _read_when(api, "Secret", "konductor-connection", "data")
+                    secret = await _read_when(api, "Secret", "konductor-connection", "data", "redis-url")
                     self._connections[namespace] = tunnel.variables(secret, self._redis_port)
                 yield
         finally:
@@ -98,7 +98,9 @@ class Stage:
         await self._api_of(manifest).create(manifest)
 
     async def await_status(self, manifest: Document) -> None:
-        await _read_when(self._api_of(manifest), manifest["kind"], manifest["metadata"]["name"], "status")
+        """Wait until an object is in force. The API server gives it a status before any controller does."""
+        field = "used" if manifest["kind"] == "ResourceQuota" else "epoch"
+        await _read_when(self._api_of(manifest), manifest["kind"], manifest["metadata"]["name"], "status", field)
 
     async def execute(self, command: str) -> subprocess.CompletedProcess:
         """Run a line of koncli or kubectl as the user, and record it with its output."""
@@ -217,10 +219,10 @@ class Stage:
             self.record(StartTimedOut(self.submissions[pods.submission_id(self._resources[about["uid"]])]))
 
 
-async def _read_when(api: Api, kind: str, name: str, field: str) -> Document:
-    """Return a field of an object as soon as it has it."""
+async def _read_when(api: Api, kind: str, name: str, section: str, field: str) -> Document:
+    """Return a section of an object as soon as it has a field."""
     deadline = time.monotonic() + 2 * PATIENCE
-    while not (value := (await api.request("GET", kind, name) or {}).get(field)):
-        assert time.monotonic() < deadline, f"{kind} {name} gets no {field}"
+    while field not in (value := (await api.request("GET", kind, name) or {}).get(section, {})):
+        assert time.monotonic() < deadline, f"{kind} {name} gets no {section}.{field}"
         await asyncio.sleep(0.3)
     return value
