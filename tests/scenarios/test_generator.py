@@ -19,6 +19,12 @@ def test_every_two_values_that_go_together_meet(seed):
     assert {pair for scenario in all_pairs(seed) for pair in combinations(scenario.values.items(), 2)} == valid
 
 
+def test_values_need_only_values_that_exist():
+    for value in (value for values in TABLE.values() for value in values.values()):
+        for dimension, names in value.needs.items():
+            assert set(names) <= set(TABLE[dimension])
+
+
 def test_the_seed_alone_chooses_the_scenarios():
     first, again, other = ([str(scenario) for scenario in at_random(seed, 5, {})] for seed in (1, 1, 2))
     assert first == again != other
@@ -50,6 +56,8 @@ def test_each_scenario_is_in_one_wave_of_its_own_outage_that_fits_the_cluster():
         (["--only", "work=tool hold=job"], "hold=job does not go with work=tool"),
         (["--with", "work=tool hold=job"], "hold=job does not go with work=tool"),
         (["--only", "hold=job", "--more", "3"], "leave out WITH and MORE"),
+        (["--only", "typo"], "neither DIMENSION=VALUE nor a known fault"),
+        (["--only", "lock=Skip lock=Queue"], "lock has two values"),
         (["--only", ";"], "no scenario is chosen"),
     ],
 )

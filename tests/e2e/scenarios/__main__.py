@@ -26,14 +26,22 @@ def choose(seed: int, only: str, fixed: str, more: int | None) -> list[Scenario]
     """Return the scenarios that the options ask for. Raises `ValueError`."""
     if only and (fixed or more):
         raise ValueError("ONLY names its scenarios; leave out WITH and MORE")
+    examples = [Scenario(parse(text)) for text in dict.fromkeys(fault.example for fault in KNOWN_FAULTS.values())]
     if only == "known":
-        return [Scenario(parse(text)) for text in dict.fromkeys(fault.example for fault in KNOWN_FAULTS.values())]
+        return examples
     if only:
-        texts = [text.strip() for text in only.split(";")]
-        return [Scenario(parse(KNOWN_FAULTS[text].example if text in KNOWN_FAULTS else text)) for text in texts if text]
+        return [_named(text.strip()) for text in only.split(";") if text.strip()]
     if fixed:
         return at_random(seed, 12 if more is None else more, parse(fixed))
-    return all_pairs(seed) + at_random(seed, more or 0, {})
+    return all_pairs(seed) + at_random(seed, more or 0, {}) + examples
+
+
+def _named(text: str) -> Scenario:
+    if "=" in text:
+        return Scenario(parse(text))
+    if text not in KNOWN_FAULTS:
+        raise ValueError(f"{text!r} is neither DIMENSION=VALUE nor a known fault: {', '.join(KNOWN_FAULTS)}")
+    return Scenario(parse(KNOWN_FAULTS[text].example))
 
 
 @click.command(help=__doc__)
@@ -65,25 +73,24 @@ def main(*, seed, only, fixed, more, at_once, repeat_with, only_lists):
     os.environ["KUBECONFIG"] = os.environ["KONDUCTOR_E2E_KUBECONFIG"]
     install()
     options = shlex.join(variable for variable in repeat_with if not variable.endswith("="))
-    verdicts = _play(scenarios, at_once, "ONLY" if only else f"SEED={seed}", options)
+    verdicts = _play(scenarios, at_once, "chosen" if only else f"{'random' if fixed else 'pairs'}-seed-{seed}", options)
     raise SystemExit(int(any(verdict.has_failed for verdict in verdicts)))
 
 
 def _play(scenarios: list[Scenario], at_once: int, origin: str, options: str) -> list[Verdict]:
     start = time.monotonic()
-    REPORTS.mkdir(parents=True, exist_ok=True)
-    for report in [*REPORTS.glob("scenario-*.txt"), *REPORTS.glob("verdicts.txt")]:
+    folder = REPORTS / origin
+    folder.mkdir(parents=True, exist_ok=True)
+    for report in [*folder.glob("scenario-*.txt"), *folder.glob("verdicts.txt")]:
         report.unlink()
 
     def tell(verdict: Verdict) -> None:
-        (REPORTS / f"scenario-{verdict.number}.txt").write_text(verdict.report(origin, options), encoding="utf-8")
+        (folder / f"scenario-{verdict.number}.txt").write_text(verdict.report(origin, options), encoding="utf-8")
         click.echo(f"{time.monotonic() - start:5.0f} s  scenario {verdict.number}: {verdict}")
 
-    click.echo(f"scenarios of {origin}: {len(scenarios)}; their reports go to {REPORTS}")
+    click.echo(f"scenarios: {len(scenarios)}; their reports go to {folder}")
     verdicts = runner.play(scenarios, tell, at_once)
-    (REPORTS / "verdicts.txt").write_text(
-        "".join(f"{v.number} {v}: {v.scenario}\n" for v in verdicts), encoding="utf-8"
-    )
+    (folder / "verdicts.txt").write_text("".join(f"{v.number} {v}: {v.scenario}\n" for v in verdicts), encoding="utf-8")
     failed = [verdict for verdict in verdicts if verdict.has_failed]
     for verdict in failed:
         click.echo(verdict.report(origin, options))

@@ -91,7 +91,7 @@ class OnCall:
             return None
         if named:
             return Finding(5, "no-repair", f"explain has no repair for: {', '.join(sorted(named))}")
-        return Finding(4, f"unnamed-{planted[0].kind}", f"explain names nothing like {planted[0].pattern!r}")
+        return Finding(4, f"unnamed-{planted[0].kind}", f"explain does not name the planted cause: {planted[0].kind}")
 
     async def _repair(self, explained: list[Document], named: set[str], *, lacks_room: bool) -> Finding | None:
         """Execute the first repair, unless the run has got no further since it was last executed."""

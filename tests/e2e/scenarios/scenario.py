@@ -91,7 +91,8 @@ def parse(text: str) -> dict[str, str]:
             raise ValueError(f"{dimension!r} is no dimension; choose from {', '.join(TABLE)}")
         if name not in TABLE[dimension]:
             raise ValueError(f"{dimension} has no value {name!r}; choose from {', '.join(TABLE[dimension])}")
-        values[dimension] = name
+        if values.setdefault(dimension, name) != name:
+            raise ValueError(f"{dimension} has two values; a semicolon separates scenarios")
     return values
 
 

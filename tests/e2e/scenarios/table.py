@@ -54,6 +54,7 @@ class Value:
     """`needs` has the only values of other dimensions that go with it. `weight` counts where chance decides."""
 
     def __init__(self, *, needs=None, weight=1, **traits):
+        Traits(**traits)  # refuses a misspelt name
         self.needs, self.weight, self.traits = needs or {}, weight, traits
 
 

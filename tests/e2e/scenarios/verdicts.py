@@ -56,8 +56,9 @@ class Verdict:
         manifests = yaml.safe_dump_all(self.manifests, default_flow_style=None, sort_keys=False, width=120)
         return "\n".join(
             [
-                f"===== scenario {self.number} of {origin}: {self}",
+                f"===== scenario {self.number} ({origin}): {self}",
                 *findings,
+                *(f"[{name}] {KNOWN_FAULTS[name].description}" for name in sorted(self.known_faults)),
                 f"To repeat it: make scenarios ONLY='{self.scenario}' {options}".rstrip(),
                 "----- timeline, in seconds",
                 str(self.timeline),
