@@ -14,7 +14,15 @@ if TYPE_CHECKING:
     from mkdocs.structure.pages import Page
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-SOURCES: Final = ("*.md", "LICENSE", "docs/**/*.*", "examples/**/*.*", "deploy/schemas/*/*.json", "tools/site/*.css")
+SOURCES: Final = (
+    "*.md",
+    "LICENSE",
+    "docs/**/*.*",
+    "examples/**/*.*",
+    "deploy/schemas/*/*.json",
+    "tests/e2e/scenarios/README.md",
+    "tools/site/*.css",
+)
 _LINK: Final = re.compile(r"\]\((?!\w+://|#)([^)#\s]+)")
 _ROW: Final = re.compile(r"^\|.*", re.MULTILINE)
 _CODE: Final = re.compile(r"`[^`]*`")

@@ -83,5 +83,6 @@ nav:
       - docs/debugging.md
   - Project:
       - CONTRIBUTING.md
+      - tests/e2e/scenarios/README.md
       - SECURITY.md
       - CHANGELOG.md
