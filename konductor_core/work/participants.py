@@ -90,6 +90,14 @@ class Workload:
         return (self.job and self.job.created_ms) or self.entries[0].pod.created_ms
 
     @property
+    def arrives_on_completion(self) -> bool:
+        """True if its failures count as arrivals, too."""
+        if self.model.target.on != "completion":
+            return False
+        # A superseded pod arrives only on success. It need not be the newest: the Job that it fails stops the others.
+        return all(attempts[-1].target.on == "completion" for attempts in self.by_participant().values())
+
+    @property
     def is_status_enough(self) -> bool:
         """True if a success in the Job's status counts without its pod.
 

@@ -102,7 +102,7 @@ class _Count:
         self.roster = Roster()
         self._workload, self._job, self._times = workload, workload.job, times
         self._pods = [entry.pod for entry in workload.pods]
-        self._on_completion = workload.model.target.on == "completion"
+        self._on_completion = workload.arrives_on_completion
         self._has_ended = self._job is not None and has_ended(self._job, self._pods, times.now_ms)
         self._is_unsettled = self._has_ended and workload.model.pod.job_uid not in settled
         self._began_in_cycle = workload.created_ms >= times.cycle_ms // SECOND * SECOND

@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.flows.upkeep import EXPECTED, Repeat
 from konductor_core.models.failures import Failure
-from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX
+from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX, STOPPED, SUPERSEDED
 from konductor_core.work.roster import Times, roster
 from tests.core.work.bodies import CREATED, ENDED, JOB_ENDED, NOW, asked, indexed, job, pod
 
@@ -103,6 +103,18 @@ def test_a_participant_arrives_works_or_has_failed(objects, wanted):
 )
 def test_completion_arrives_when_the_participant_has_finally_ended(its_job, pods, wanted):
     assert summary(*([] if its_job is None else [job(annotations=COMPLETION, **its_job)]), *pods) == wanted
+
+
+@pytest.mark.parametrize("loser", [0, 1])
+@pytest.mark.parametrize("is_indexed", [False, True])
+def test_a_job_with_a_superseded_participant_does_not_complete_whichever_pod_is_the_newest(is_indexed, loser):
+    pods = []
+    for at in range(2):
+        annotations = COMPLETION | {STOPPED: SUPERSEDED} if at == loser else COMPLETION
+        place = {"index": at} if is_indexed else {"pool": True}
+        pods.append(pod("crash", name=f"p{at}", job="j", annotations=annotations, **place))
+    failed = job("Failed", spec=indexed(2) if is_indexed else {"completions": 2}, annotations=COMPLETION)
+    assert summary(failed, *pods) == (" |  | j/0:1 j/1:1" if is_indexed else " |  | j:2")
 
 
 def test_completion_waits_for_all_that_share_an_id():
