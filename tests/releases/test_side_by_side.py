@@ -218,7 +218,7 @@ async def test_only_the_cluster_of_the_release_claims_its_redis_and_keeps_its_lo
                 controller.process.terminate()
                 await controller.ended()
             async with green.controller() as stranger:
-                await refusal(green, stranger)
+                await refusal(green, stranger, "earlier release" if turn == "release" else blue.installation)
             async with blue.controller() as upgraded:
                 await eventually(lambda: "etl" in upgraded.connection_secrets._logins, "it has written the user")
                 assert is_marked(server)
