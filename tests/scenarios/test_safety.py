@@ -146,6 +146,8 @@ OPEN = "barrier/deployed/v2"
         ("", "start deploy; term deploy", "needless-stop"),
         ("lock=KeepNewest", "start deploy; supersede deploy; term deploy", "needless-stop"),
         ("hold=job", "timeout deploy; timeout deploy", "no-way-given"),
+        ("work=indexed hold=job", "timeout deploy; timeout deploy; timeout deploy", "no-way-given"),
+        ("work=indexed", "timeout deploy; timeout deploy; timeout deploy", ""),
         ("hold=job", f"timeout deploy; {RIVAL}; timeout deploy", ""),
         ("hold=barrier", f"{DEPLOY}; timeout test; timeout test", ""),
     ],

@@ -381,6 +381,9 @@ class GivingWay:
             self._has_worked |= fact.step.run == RUN
         # Guarantee "A hold is never acquired twice": a run that has begun keeps its lock.
         if isinstance(fact, StartTimedOut) and not (self._has_worked and self._state.scenario["hold"] == "barrier"):
+            # Without a hold, the waiter that gets the lock may be a pod of the same Job, which cannot start either.
+            if self._state.scenario["hold"] == "none" and fact.submission.step.width > 1:
+                return
             self._deleted[fact.submission] += 1
             if self._deleted[fact.submission] > fact.submission.step.width:
                 yield Finding(4, "no-way-given", "pod after pod is deleted for the waiters, and none of them starts")
