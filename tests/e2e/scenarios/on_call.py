@@ -98,6 +98,10 @@ class OnCall:
         stage, offered = self._stage, _repairs(explained)
         progress = sum(attempt.step.run == RUN for attempt in stage.timeline.of(Attempt))
         progress += len(stage.timeline.of(Reset))
+        # A repair that was executed while the app was still broken may help once the app is fixed.
+        blames_app = bool(named & {"hang", "image", "failure", "lost-hold"})
+        if blames_app or stage.apps.is_fixed:
+            progress += 1
         untried = [repair for repair in offered if (repair, progress) not in self._tried]
         # Work that a repair has started may lack room. Then the next repair is the one that has to help.
         if lacks_room and not untried:
@@ -106,7 +110,7 @@ class OnCall:
             return Finding(5, "repair-in-vain", f"explain repeats what has not helped: {offered[0]['text']}")
         self._tried.append((untried[0], progress))
         stage.timeline.add(_shown(explained))
-        if named & {"hang", "image", "failure", "lost-hold"}:
+        if blames_app:
             stage.apps.fix()
         if refusal := await repairs.execute(stage, untried[0]):
             stage.timeline.add(refusal)
