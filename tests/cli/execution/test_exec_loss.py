@@ -199,7 +199,7 @@ def test_a_loss_that_is_noticed_only_at_the_release_is_reported(s: Cli) -> None:
     assert not gone(pids[0])
     os.kill(pids[0], signal.SIGTERM)
     ended = running.end()
-    assert (ended.code, ended.err.splitlines()[0]) == (
+    assert (ended.code, ended.err.partition("\n")[0]) == (
         6,
         "error: lost the lease on semaphore/s while the command ran: it ended with exit code 7",
     )
