@@ -10,8 +10,8 @@ import hiredis
 import redis
 
 from benchmarks.harness import NAMESPACE
-from konductor_core.flows.permits import RELEASE, RENEW
-from konductor_core.flows.requests import ACQUIRE
+from konductor_core.flows.acquisition.permits import RELEASE, RENEW
+from konductor_core.flows.acquisition.requests import ACQUIRE
 from konductor_core.storage import keys
 from konductor_core.values.identity import Kind
 

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Final
 from benchmarks.control_plane import concurrently
 from benchmarks.figures import Line, at_most, line
 from konductor_core import AsyncKonductor
-from konductor_core.flows import objects, permits
+from konductor_core.flows.acquisition import permits
+from konductor_core.flows.protocol import objects
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from benchmarks import report
 from benchmarks.figures import Line, at_most, line
 from konductor_core import Konductor, KonductorError
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.settings.config import Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind

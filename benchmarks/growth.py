@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from benchmarks.figures import Line, at_most, line, median, ratios
 from benchmarks.harness import NAMESPACE, interleave, quiet
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from benchmarks.figures import Line, at_most, line, ratios
 from benchmarks.harness import NAMESPACE, interleave
-from konductor_core.flows.permits import RELEASE, AcquireRequest
-from konductor_core.flows.snapshots import read_keys
+from konductor_core.flows.acquisition.permits import RELEASE, AcquireRequest
+from konductor_core.flows.reading.snapshots import read_keys
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.durations import MEMORY_TTL
 from konductor_core.values.identity import Kind
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from benchmarks.harness import Place
     from konductor_core import Konductor
-    from konductor_core.flows.steps import Call
+    from konductor_core.flows.protocol.steps import Call
 
 __all__ = ["TITLE", "run"]
 

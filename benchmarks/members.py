@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from benchmarks.figures import Line, at_most, line, ratios
 from benchmarks.harness import NAMESPACE
-from konductor_core.flows.permits import AcquireRequest, release_call
+from konductor_core.flows.acquisition.permits import AcquireRequest, release_call
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     import redis
 
     from benchmarks.harness import Place
-    from konductor_core.flows.steps import Call
+    from konductor_core.flows.protocol.steps import Call
 
 __all__ = ["TITLE", "run"]
 

@@ -10,7 +10,7 @@ from unittest.mock import patch
 from benchmarks.figures import Line, at_most, line, ratios
 from benchmarks.harness import NAMESPACE, interleave, listening
 from konductor_core import Konductor
-from konductor_core.flows.guests import note_guests
+from konductor_core.flows.maintenance.guests import note_guests
 from konductor_core.settings.redis_url import with_user
 from konductor_core.storage import acl, keys
 from konductor_core.storage.library import SOURCE

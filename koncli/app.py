@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from koncli.cluster.connection import Cluster
     from konductor_core.client import Konductor
-    from konductor_core.flows.snapshots import KeysStatus
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.handles._sync.permits import PermitHandle
     from konductor_core.models import Event, Status
     from konductor_core.settings.config import Settings

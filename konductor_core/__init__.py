@@ -43,8 +43,8 @@ from konductor_core.errors import (
 if TYPE_CHECKING:
     from konductor_core.aio import AsyncKonductor
     from konductor_core.client import Konductor
-    from konductor_core.flows.permits import Released
-    from konductor_core.flows.steps import Progress
+    from konductor_core.flows.acquisition.permits import Released
+    from konductor_core.flows.protocol.steps import Progress
     from konductor_core.handles._async.latches import AsyncBarrier, AsyncGate, AsyncWaitGroup
     from konductor_core.handles._async.leases import AsyncLeases
     from konductor_core.handles._async.locks import AsyncMutex, AsyncNamedLease, AsyncRWMutex
@@ -136,9 +136,9 @@ _LAZY = {
     "Mutex": "handles._sync.locks",
     "NamedLease": "handles._sync.locks",
     "Once": "handles._sync.once",
-    "Progress": "flows.steps",
+    "Progress": "flows.protocol.steps",
     "RWMutex": "handles._sync.locks",
-    "Released": "flows.permits",
+    "Released": "flows.acquisition.permits",
     "Semaphore": "handles._sync.permits",
     "Settings": "settings.config",
     "WaitGroup": "handles._sync.latches",

@@ -12,21 +12,27 @@ if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
     from types import ModuleType
 
-__all__ = ["MOVED", "keep_former_modules", "moved_name", "warn_renamed"]
+__all__ = ["MOVED", "PACKAGE", "keep_former_modules", "moved_name", "warn_renamed"]
 
 PACKAGE: Final = "konductor_core."
-_CONTROLLER: Final = {
-    "datastore": "functions redis_tls redis_users store usage",
-    "objects": "gates limits projection reconcile restore sweep",
-    "observability": "allowance dependencies events faults monitoring object_metrics stalls",
-    "pods": "long_waits pod_permits pod_watch reclaim scheduling_gates",
-    "tenants": "disabled_users network quotas tenancy",
-    "watches": "access reflector view watching",
+_SUBFOLDERS: Final = {
+    "controller.datastore": "functions redis_tls redis_users store usage",
+    "controller.objects": "gates limits projection reconcile restore sweep",
+    "controller.observability": "allowance dependencies events faults monitoring object_metrics stalls",
+    "controller.pods": "long_waits pod_permits pod_watch reclaim scheduling_gates",
+    "controller.tenants": "disabled_users network quotas tenancy",
+    "controller.watches": "access reflector view watching",
+    "flows.protocol": "objects steps unreadable waiting",
+    "flows.acquisition": "conflicts leases parked pauses permits refusals requests",
+    "flows.opening": "barriers failing gates latches onces waitgroups",
+    "flows.reading": "obstacles scenes snapshots",
+    "flows.maintenance": "guests presence pulse restore upkeep",
 }
+"""Folder → its modules that were once in the folder above."""
 MOVED: Final = {
     **{
-        f"controller.{name}": f"controller.{folder}.{name}"
-        for folder, names in _CONTROLLER.items()
+        f"{folder.partition('.')[0]}.{name}": f"{folder}.{name}"
+        for folder, names in _SUBFOLDERS.items()
         for name in names.split()
     },
     "acl": "storage.acl",

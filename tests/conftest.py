@@ -32,7 +32,7 @@ import hypothesis
 import pytest
 from hypothesis.internal.conjecture import engine
 
-from konductor_core.flows import latches
+from konductor_core.flows.opening import latches
 from konductor_core.values import durations
 from tests.support import needs, tiers, topologies
 from tests.support.clocks import SkippingLoop, SteppedClock

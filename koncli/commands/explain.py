@@ -31,7 +31,7 @@ class Subject(Checked):
     def complete(self, app: App, _incomplete: str) -> Iterable[str]:
         """Return the objects, pods and holders of the namespace."""
         from konductor_core.explain.explanation import explainable
-        from konductor_core.flows.scenes import read_scene
+        from konductor_core.flows.reading.scenes import read_scene
 
         client = app.client()
         return explainable(client.driver.run(read_scene(client.namespace)))

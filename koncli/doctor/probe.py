@@ -9,14 +9,14 @@ from redis.exceptions import RedisError, ResponseError
 
 from konductor_core.drivers.eviction import info_fields
 from konductor_core.drivers.failures import is_unsupported
-from konductor_core.flows.steps import Command
+from konductor_core.flows.protocol.steps import Command
 from konductor_core.storage import keys
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.drivers._sync.server import Server
     from konductor_core.errors import KonductorError
-    from konductor_core.flows.steps import Call
+    from konductor_core.flows.protocol.steps import Call
 
 ASK_AN_ADMINISTRATOR: Final = "run koncli doctor as an administrator of the server"
 

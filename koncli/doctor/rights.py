@@ -11,7 +11,7 @@ from redis.exceptions import TimeoutError as RedisTimeoutError
 
 from koncli.doctor.findings import Finding, bad, doubtful, good, hidden
 from koncli.doctor.probe import ASK_AN_ADMINISTRATOR, RefusedError
-from konductor_core.flows.steps import Call
+from konductor_core.flows.protocol.steps import Call
 from konductor_core.storage import acl, administration, keys
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys

@@ -198,7 +198,7 @@ def _exit_code(ended: Ended, final: FinalCall, path: str) -> int:
     if ended.failed:
         raise not_started(path, ended.failed)
     if ended.winner:
-        from konductor_core.flows.refusals import superseded
+        from konductor_core.flows.acquisition.refusals import superseded
 
         raise superseded(final.label, final.leases[0].holder, ended.winner)
     if ended.lost or final.lost:

@@ -32,7 +32,7 @@ from konductor_core.values.names import check_text
 
 if TYPE_CHECKING:
     from koncli.app import App
-    from konductor_core.flows.onces import Completed
+    from konductor_core.flows.opening.onces import Completed
     from konductor_core.models import OnceStatus
 
 once = kind_group(Kind.ONCE, "Onces are work that one process does once, while the others wait until it is done.")

@@ -28,7 +28,7 @@ from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from koncli.app import App
-    from konductor_core.flows.waitgroups import Counted
+    from konductor_core.flows.opening.waitgroups import Counted
 
 waitgroup = kind_group(Kind.WAITGROUP, "Wait groups count members, and open for all waiters when all are done.")
 

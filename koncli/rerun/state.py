@@ -14,9 +14,9 @@ from koncli.rerun.plan import attempts
 from koncli.rerun.victims import History
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
 from konductor_core.explain.graph import failures
-from konductor_core.flows.objects import events
-from konductor_core.flows.scenes import LATEST_READ, read_scene
-from konductor_core.flows.snapshots import READERS, read_barrier, read_keys, read_waitgroup
+from konductor_core.flows.protocol.objects import events
+from konductor_core.flows.reading.scenes import LATEST_READ, read_scene
+from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_keys, read_waitgroup
 from konductor_core.models import GateStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from koncli.rerun.jobs import Json
     from koncli.rerun.saved import SavedJob
     from konductor_core.client import Konductor
-    from konductor_core.flows.steps import Flow
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Failure, Status
     from konductor_core.values.identity import ObjectRef
 

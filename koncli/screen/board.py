@@ -15,7 +15,7 @@ from koncli.follow import AT_ONCE, Follower
 from konductor_core.errors import NotFound
 from konductor_core.explain.causes import Diagnosis
 from konductor_core.explain.graph import WaitGraph
-from konductor_core.flows.scenes import Scene, read_awaited, read_failed_waits, read_hosts
+from konductor_core.flows.reading.scenes import Scene, read_awaited, read_failed_waits, read_hosts
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:

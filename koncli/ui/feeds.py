@@ -14,13 +14,13 @@ from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable, Unreadable
-from konductor_core.flows.scenes import Awaited, Scene, read_awaited, read_failed_waits, read_hosts, read_object
+from konductor_core.flows.reading.scenes import Awaited, Scene, read_awaited, read_failed_waits, read_hosts, read_object
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from konductor_core.flows.snapshots import KeysStatus
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models import Status
 
 __all__ = ["Feed", "Feeds"]

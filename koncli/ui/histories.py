@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.follow import AT_ONCE
 from konductor_core.errors import NotFound, Unavailable, Unreadable
-from konductor_core.flows.objects import events
-from konductor_core.flows.snapshots import read_keys
+from konductor_core.flows.protocol.objects import events
+from konductor_core.flows.reading.snapshots import read_keys
 from konductor_core.models import BarrierStatus, OnceStatus, PermitStatus, WaitGroupStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind

@@ -11,7 +11,7 @@ from koncli.ui.links import Linker
 from konductor_core.explain.causes import Cause, Diagnosis
 from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.history import history
-from konductor_core.flows.scenes import Awaited, Scene
+from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import PermitStatus
 
 if TYPE_CHECKING:

@@ -46,7 +46,7 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
     try:
         yield {"holder": holder or app.holder, "on_progress": tell if by_process else progress}
     except (WouldBlock, WaitTimeout) as error:
-        from konductor_core.flows.refusals import WAIT_HINT  # slow to import
+        from konductor_core.flows.acquisition.refusals import WAIT_HINT  # slow to import
 
         hint = (error.hint or WAIT_HINT).replace(WAIT_HINT, "wait with --wait or --timeout")
         remedies = [hint] if isinstance(error, WouldBlock) else []

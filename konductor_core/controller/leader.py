@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from konductor_core.controller.datastore.store import Store
-    from konductor_core.flows.steps import Progress
+    from konductor_core.flows.protocol.steps import Progress
     from konductor_core.handles.async_lease import AsyncLease
     from konductor_core.settings.config import Settings
 

@@ -10,7 +10,7 @@ from konductor_core.drivers._sync.waits import Session
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.drivers.retries import Attempts
 from konductor_core.drivers.threads.runtime import sleep
-from konductor_core.flows.steps import RESUBSCRIBED, Command, Listen
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Command, Listen
 from konductor_core.values.clock import boottime
 from konductor_core.values.identity import Kind
 from konductor_core.values.interruptions import reraise_interruption

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from konductor_core.drivers.credentials import Credentials
-    from konductor_core.flows.steps import Words
+    from konductor_core.flows.protocol.steps import Words
     from konductor_core.settings.config import Route, Settings
     from konductor_core.settings.redis_url import RedisUrl
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from konductor_core.explain.graph import WaitGraph
-    from konductor_core.flows.obstacles import Obstacle
+    from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.models import Failure, Status
 
 __all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]

@@ -16,7 +16,7 @@ from konductor_core.explain.blockers import Blockers, Closed, FailedWork, Root, 
 from konductor_core.explain.deadlock import Deadlock
 from konductor_core.explain.graph import Held, Wait, resumes_by_itself
 from konductor_core.explain.remedies import Remedy, recovery, remedies_of
-from konductor_core.flows.obstacles import Obstacle
+from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.models.base import Model, count, flag, internal, items, moment
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.durations import about

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.blockers import Node
     from konductor_core.explain.graph import Wait
     from konductor_core.explain.remedies import Remedy
-    from konductor_core.flows.scenes import Scene
+    from konductor_core.flows.reading.scenes import Scene
     from konductor_core.models import PermitStatus
 
 __all__ = ["Explanation", "bare_name", "explain", "explain_in", "explainable", "ref_of"]

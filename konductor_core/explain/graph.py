@@ -23,8 +23,8 @@ from konductor_core.values.pod_names import workload_of, workloads_of
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from konductor_core.flows.obstacles import Obstacle
-    from konductor_core.flows.scenes import Scene
+    from konductor_core.flows.reading.obstacles import Obstacle
+    from konductor_core.flows.reading.scenes import Scene
     from konductor_core.models import Holder, Listener, LockSpec, SemaphoreSpec, Status, Waiter
     from konductor_core.models.objects import Named
 

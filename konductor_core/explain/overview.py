@@ -17,7 +17,7 @@ from konductor_core.values.durations import about, rfc3339
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from konductor_core.flows.scenes import Scene
+    from konductor_core.flows.reading.scenes import Scene
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Overview", "Stuck", "overview", "overview_of"]

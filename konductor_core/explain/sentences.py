@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from konductor_core.explain.deadlock import Deadlock, Step
     from konductor_core.explain.graph import Held, Part, Wait, WaitGraph
-    from konductor_core.flows.obstacles import Obstacle
+    from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.models import Holder, Status
     from konductor_core.values.identity import ObjectRef
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from konductor_core.errors import InvalidInput, NotFound
-from konductor_core.flows.latches import LEAVE
-from konductor_core.flows.snapshots import read_barrier
-from konductor_core.flows.steps import Call, Command, Flow
-from konductor_core.flows.upkeep import count_waiter
+from konductor_core.flows.maintenance.upkeep import count_waiter
+from konductor_core.flows.opening.latches import LEAVE
+from konductor_core.flows.protocol.steps import Call, Command, Flow
+from konductor_core.flows.reading.snapshots import read_barrier
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys

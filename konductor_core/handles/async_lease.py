@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Protocol, 
 
 from konductor_core.drivers.tasks.runtime import AsyncFlag, check_callback, finish, outlast
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows import conflicts, leases, permits
-from konductor_core.flows.waiting import CLEANUP_TIMEOUT
+from konductor_core.flows.acquisition import conflicts, leases, permits
+from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.holding import Holding, Limited
 from konductor_core.values.clock import boottime
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._async.driver import AsyncDriver
-    from konductor_core.flows.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
 __all__ = [

@@ -20,7 +20,7 @@ from konductor_core.values.names import check_count, check_holder, check_priorit
 from konductor_core.values.participants import COPY, Participant
 
 if TYPE_CHECKING:
-    from konductor_core.flows.permits import AcquireRequest
+    from konductor_core.flows.acquisition.permits import AcquireRequest
     from konductor_core.settings.config import Settings
     from konductor_core.storage.keys import ObjectKeys
     from konductor_core.values.durations import Duration

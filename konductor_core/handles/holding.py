@@ -8,7 +8,7 @@ from copy import copy
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, overload
 
-from konductor_core.flows.leases import expiry_reason
+from konductor_core.flows.acquisition.leases import expiry_reason
 from konductor_core.handles.caller import lease_ttl_ms
 from konductor_core.values import process
 from konductor_core.values.clock import boot_id, boottime
@@ -16,7 +16,7 @@ from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from konductor_core.flows.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
 __all__ = ["Holding", "Holdings", "Limited"]

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, Type
 from konductor_core.drivers.threads.poller import poll
 from konductor_core.drivers.threads.runtime import Flag, check_callback, spawn
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows import conflicts, leases, permits
-from konductor_core.flows.waiting import CLEANUP_TIMEOUT
+from konductor_core.flows.acquisition import conflicts, leases, permits
+from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.holding import Holding, Limited
 from konductor_core.values.clock import boottime
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._sync.driver import Driver
-    from konductor_core.flows.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
 __all__ = [

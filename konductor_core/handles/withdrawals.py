@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from konductor_core.flows.barriers import Arrived
+    from konductor_core.flows.opening.barriers import Arrived
 
 __all__ = ["WITHDRAWN", "note_withdrawal"]
 

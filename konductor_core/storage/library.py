@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_6101fb2a50"
+NAME: Final = "konductor_155459117f"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from itertools import chain, islice
 from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.flows.upkeep import EXPECTED, Expected, Repeat
+from konductor_core.flows.maintenance.upkeep import EXPECTED, Expected, Repeat
 from konductor_core.values.durations import SECOND
 from konductor_core.values.participants import Participant
 from konductor_core.work.attempts import UNKNOWN

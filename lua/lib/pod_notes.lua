@@ -2,7 +2,7 @@
 
 --@export note_pod
 
-local POD_NOTE_TTL = '86400000' -- flows/pod_notes.py has the same
+local POD_NOTE_TTL = '86400000' -- flows/maintenance/pod_notes.py has the same
 
 -- `prefix` is the beginning of the namespace's keys. A full server may refuse the note: the lease then has its TTL.
 local function note_pod(prefix, uid, installation)

@@ -12,7 +12,7 @@ from koncli.output.formats import message, remind_of_runs
 from koncli.output.progress import Waiting
 from konductor_core.client import Konductor
 from konductor_core.errors import Denied, KonductorError, WaitTimeout, WouldBlock
-from konductor_core.flows import guests
+from konductor_core.flows.maintenance import guests
 from konductor_core.settings.config import Settings
 from konductor_core.values.amounts import leased_object, named
 from konductor_core.values.clock import boot_id

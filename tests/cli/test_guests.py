@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.flows.guests import note_guests
+from konductor_core.flows.maintenance.guests import note_guests
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli

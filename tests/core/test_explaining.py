@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from konductor_core.errors import NotFound
-from konductor_core.flows.scenes import Awaited
+from konductor_core.flows.reading.scenes import Awaited
 from konductor_core.models import BarrierSpec, Holder, MutexSpec, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef

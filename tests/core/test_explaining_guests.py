@@ -12,8 +12,8 @@ from konductor_core.errors import NotFound
 from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.history import history
 from konductor_core.explain.overview import overview
-from konductor_core.flows.obstacles import Obstacle
-from konductor_core.flows.scenes import Awaited, Scene
+from konductor_core.flows.reading.obstacles import Obstacle
+from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import NamespaceUse, SemaphoreSpec
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind

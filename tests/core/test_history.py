@@ -14,7 +14,7 @@ from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.history import History, history
 from konductor_core.explain.load import load
 from konductor_core.explain.runs import Run, runs
-from konductor_core.flows.scenes import Scene
+from konductor_core.flows.reading.scenes import Scene
 from konductor_core.models import Event, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import MINUTE, NOW, barrier, lease, mutex, permits, waiter

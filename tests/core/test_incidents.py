@@ -10,8 +10,8 @@ import pytest
 from konductor_core.controller.objects.projection import project
 from konductor_core.explain.explanation import explain
 from konductor_core.explain.overview import overview
-from konductor_core.flows.obstacles import UNREADY, Obstacle
-from konductor_core.flows.scenes import Awaited, Scene
+from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
+from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import BarrierSpec, Failure, MutexSpec, Pause, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from konductor_core.controller.objects.projection import MAX_BYTES, Problem, project, project_absent, status_patch
-from konductor_core.flows.snapshots import KeysStatus
+from konductor_core.flows.reading.snapshots import KeysStatus
 from konductor_core.models import (
     SPECS,
     Arrival,

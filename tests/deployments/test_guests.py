@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core import AsyncKonductor, InvalidInput, Konductor, NotShared, WouldBlock
-from konductor_core.flows.guests import note_guests
+from konductor_core.flows.maintenance.guests import note_guests
 from konductor_core.settings.redis_url import with_user
 from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE

@@ -91,7 +91,7 @@ def test_what_redis_has_lost_comes_back_from_the_custom_resources(namespace: Nam
 
 def test_redis_loads_its_functions_itself_and_runs_no_code_of_pods(namespace: Namespace) -> None:
     evaluate = (
-        "from konductor_core import Konductor; from konductor_core.flows.steps import Command; "
+        "from konductor_core import Konductor; from konductor_core.flows.protocol.steps import Command; "
         "Konductor().driver.call(Command(('EVAL', 'return 1', 0)))"
     )
     until(lambda: namespace.there("secret/konductor-connection"), "pods have a connection", timeout=30, interval=0.2)

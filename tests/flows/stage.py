@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import pytest
 
 from konductor_core.errors import KonductorError
-from konductor_core.flows.steps import Answer, Call, Clock, Report, Undo, Warn
+from konductor_core.flows.protocol.steps import Answer, Call, Clock, Report, Undo, Warn
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.flows.steps import Flow, Step
+    from konductor_core.flows.protocol.steps import Flow, Step
 
 __all__ = ["Stage", "nearly"]
 

@@ -17,9 +17,9 @@ from konductor_core.errors import (
     WaitTimeout,
     WouldBlock,
 )
-from konductor_core.flows.permits import RENEW, AcquireRequest, Hold, acquire
-from konductor_core.flows.requests import ACQUIRE
-from konductor_core.flows.steps import CONFIGURED, REPORTED, Answer, Block, Call, Pause, Receive, Send
+from konductor_core.flows.acquisition.permits import RENEW, AcquireRequest, Hold, acquire
+from konductor_core.flows.acquisition.requests import ACQUIRE
+from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Block, Call, Pause, Receive, Send
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from konductor_core.errors import BarrierFailed, NotFound, Replaced, Unavailable, WaitTimeout
-from konductor_core.flows.barriers import arrive, arrive_and_wait, wait
-from konductor_core.flows.steps import REPORTED, RESUBSCRIBED, Call, Listen, Pause, Subscribe
+from konductor_core.flows.opening.barriers import arrive, arrive_and_wait, wait
+from konductor_core.flows.protocol.steps import REPORTED, RESUBSCRIBED, Call, Listen, Pause, Subscribe
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind

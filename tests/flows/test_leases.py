@@ -7,10 +7,10 @@ import math
 import pytest
 
 from konductor_core.errors import LeaseLost, NotFound, Unavailable
-from konductor_core.flows import permits
-from konductor_core.flows.leases import ENDED, GRACE, RETRY, Watchdog, expiry_reason, keep_renewed, prolong
-from konductor_core.flows.permits import Hold, Released, renew
-from konductor_core.flows.steps import Answer, Call, Pause, Receive
+from konductor_core.flows.acquisition import permits
+from konductor_core.flows.acquisition.leases import ENDED, GRACE, RETRY, Watchdog, expiry_reason, keep_renewed, prolong
+from konductor_core.flows.acquisition.permits import Hold, Released, renew
+from konductor_core.flows.protocol.steps import Answer, Call, Pause, Receive
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.flows.stage import Stage, nearly

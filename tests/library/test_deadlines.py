@@ -9,7 +9,7 @@ import redis
 
 from konductor_core import AsyncKonductor, InvalidInput, Konductor, Unavailable, WaitTimeout
 from konductor_core.drivers.retries import reuse_timeout
-from konductor_core.flows.barriers import arrive_and_wait
+from konductor_core.flows.opening.barriers import arrive_and_wait
 from konductor_core.settings.config import Settings
 from tests.support.proxy import Proxy, without_timeout
 from tests.support.servers import PATIENCE, eventually, until

@@ -16,7 +16,7 @@ from konductor_core import Konductor
 k, importing = Konductor(sys.argv[1], namespace="team"), threading.Event()
 
 def slow(event, arguments):
-    if event == "exec" and arguments[0].co_filename.endswith("flows/snapshots.py"):
+    if event == "exec" and arguments[0].co_filename.endswith("flows/reading/snapshots.py"):
         importing.set()
         threading.Event().wait(0.5)
 

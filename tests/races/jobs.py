@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.client import Konductor
 from konductor_core.errors import AlreadyDone, KonductorError
-from konductor_core.flows.permits import AcquireRequest, acquire
+from konductor_core.flows.acquisition.permits import AcquireRequest, acquire
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import leased_object
 from konductor_core.values.process import Owner
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable
 
-    from konductor_core.flows.steps import Progress
+    from konductor_core.flows.protocol.steps import Progress
     from konductor_core.handles.lease import Lease
 
 __all__ = [

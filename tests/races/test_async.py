@@ -12,7 +12,7 @@ import pytest
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.errors import LeaseLost, Unavailable
-from konductor_core.flows.permits import Released
+from konductor_core.flows.acquisition.permits import Released
 from konductor_core.handles._async.permits import AsyncSemaphore
 from tests.support.proxy import Proxy, without_timeout
 from tests.support.servers import PATIENCE, eventually, until

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AsyncKonductor, InvalidInput, Konductor, LeaseLost, NotHolder, WaitTimeout
-from konductor_core.flows import waiting
+from konductor_core.flows.protocol import waiting
 from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:

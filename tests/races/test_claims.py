@@ -12,7 +12,7 @@ import pytest
 from konductor_core import AsyncKonductor, Konductor
 from konductor_core.drivers.threads.poller import poll
 from konductor_core.errors import LeaseLost
-from konductor_core.flows.leases import ENDED
+from konductor_core.flows.acquisition.leases import ENDED
 from tests.support.proxy import Proxy
 from tests.support.servers import PATIENCE, eventually, until
 

@@ -17,7 +17,7 @@ import redis
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.errors import Unavailable, WaitTimeout, WouldBlock
-from konductor_core.flows.permits import Released
+from konductor_core.flows.acquisition.permits import Released
 from konductor_core.values.identity import Kind
 from tests.support.checker import Rules, check_permits
 from tests.support.servers import PATIENCE, until

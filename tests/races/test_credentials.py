@@ -11,7 +11,7 @@ from redis.credentials import CredentialProvider
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows.permits import Released
+from konductor_core.flows.acquisition.permits import Released
 
 if TYPE_CHECKING:
     from pathlib import Path

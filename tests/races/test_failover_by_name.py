@@ -11,7 +11,7 @@ import pytest
 from konductor_core.aio import AsyncKonductor
 from konductor_core.client import Konductor
 from konductor_core.controller.datastore.store import Store
-from konductor_core.flows.permits import Released
+from konductor_core.flows.acquisition.permits import Released
 from konductor_core.settings.config import Settings
 from tests.support.failovers import NamedPair
 from tests.support.servers import PATIENCE, until

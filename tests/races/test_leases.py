@@ -17,8 +17,8 @@ import pytest
 from konductor_core.client import Konductor
 from konductor_core.drivers.threads import poller
 from konductor_core.errors import LeaseLost, NotHolder, Unavailable
-from konductor_core.flows import leases
-from konductor_core.flows.permits import Released
+from konductor_core.flows.acquisition import leases
+from konductor_core.flows.acquisition.permits import Released
 from konductor_core.settings.config import Settings
 from konductor_core.values.clock import boottime
 from tests.support.clocks import SteppedClock

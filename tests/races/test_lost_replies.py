@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core.client import Konductor
 from konductor_core.errors import WaitTimeout
-from konductor_core.flows.permits import Released
+from konductor_core.flows.acquisition.permits import Released
 from konductor_core.storage.functions import FUNCTIONS
 from tests.support.checker import check_permits
 from tests.support.checker_clients import check_barrier

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core import Konductor
 from konductor_core.drivers.threads import subscriptions
-from konductor_core.flows import latches
+from konductor_core.flows.opening import latches
 from tests.support.proxy import Proxy
 from tests.support.servers import until
 

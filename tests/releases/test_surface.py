@@ -49,7 +49,9 @@ def exported(path):
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 def test_public_and_former_modules_have_the_names_that_they_had_in_the_release(past):
     root, checked, gone = Path(past.split(os.pathsep)[0], "konductor_core"), 0, set()
-    for name in ("", "aio", "client", "errors", "models", "storage.acl", *MOVED):
+    # The paths of these stay. Their names are internal, and differ from release to release.
+    former = [name for name in MOVED if not name.startswith(("flows.", "explain."))]
+    for name in ("", "aio", "client", "errors", "models", "storage.acl", *former):
         folder = root / name.replace(".", "/")
         for path in filter(Path.is_file, (folder.with_suffix(".py"), folder / "__init__.py")):
             module, names = importlib.import_module(f"konductor_core.{name}".rstrip(".")), exported(path)

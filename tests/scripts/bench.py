@@ -12,8 +12,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from konductor_core.flows.permits import AcquireRequest, release_call
-from konductor_core.flows.steps import Call
+from konductor_core.flows.acquisition.permits import AcquireRequest, release_call
+from konductor_core.flows.protocol.steps import Call
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code

@@ -4,7 +4,7 @@ import pytest
 
 from konductor_core import Superseded
 from konductor_core.controller.objects.restore import recover
-from konductor_core.flows import restore
+from konductor_core.flows.maintenance import restore
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import JobStamp

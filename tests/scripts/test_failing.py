@@ -9,7 +9,7 @@ from konductor_core import Denied, InvalidInput, NotFound, WaitTimeout
 from konductor_core.controller.objects.projection import project
 from konductor_core.controller.objects.restore import recover
 from konductor_core.errors import Failed
-from konductor_core.flows import restore, upkeep
+from konductor_core.flows.maintenance import restore, upkeep
 from konductor_core.values.identity import Kind
 from tests.support.failed_jobs import REASON, failed, report
 

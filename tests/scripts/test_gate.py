@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import GateFailed, InvalidInput, NotFound, Owned, WaitTimeout
-from konductor_core.flows import gates as flows
+from konductor_core.flows.opening import gates as flows
 from konductor_core.models import Condition, GateSpec
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import UNATTENDED_AFTER, WAITER_TTL

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core import LeaseLost
-from konductor_core.flows import pulse
+from konductor_core.flows.maintenance import pulse
 from konductor_core.storage.reply_codes import Code
 from tests.scripts.bench import NAMESPACE
 from tests.scripts.conftest import real_bench

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.errors import Impossible, InvalidInput, LeaseLost, NotFound, WouldBlock
-from konductor_core.flows.permits import Released
+from konductor_core.flows.acquisition.permits import Released
 from konductor_core.storage.reply_codes import Code
 
 if TYPE_CHECKING:

@@ -3,7 +3,8 @@
 import pytest
 
 from konductor_core.controller.objects.restore import recover
-from konductor_core.flows import holds, restore
+from konductor_core.flows import holds
+from konductor_core.flows.maintenance import restore
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef

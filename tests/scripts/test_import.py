@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AlreadyDone, LeaseLost
-from konductor_core.flows import restore as recovery
-from konductor_core.flows.restore import (
+from konductor_core.flows.maintenance import restore as recovery
+from konductor_core.flows.maintenance.restore import (
     RecoveredBarrier,
     RecoveredGate,
     RecoveredLease,

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.errors import Denied
-from konductor_core.flows import snapshots
+from konductor_core.flows.reading import snapshots
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from tests.scripts.test_keys import USES, define, parts, read_keys

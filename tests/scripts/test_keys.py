@@ -17,9 +17,9 @@ from konductor_core.errors import (
     WaitTimeout,
     WouldBlock,
 )
-from konductor_core.flows import snapshots
-from konductor_core.flows.permits import AcquireRequest
-from konductor_core.flows.upkeep import changed
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.maintenance.upkeep import changed
+from konductor_core.flows.reading import snapshots
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
@@ -30,8 +30,8 @@ from tests.scripts.bench import NAMESPACE, ODD_NAMES, Request
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.flows.snapshots import KeysStatus
-    from konductor_core.flows.steps import Progress
+    from konductor_core.flows.protocol.steps import Progress
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from tests.scripts.bench import Bench
 
 SECOND = 1_000

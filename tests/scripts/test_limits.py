@@ -9,7 +9,7 @@ import redis
 
 from konductor_core import Konductor
 from konductor_core.errors import NotFound, Unavailable
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner

@@ -9,8 +9,8 @@ import pytest
 
 from konductor_core import Konductor
 from konductor_core.errors import NotFound, WaitTimeout
-from konductor_core.flows.latches import waiter_name
-from konductor_core.flows.scenes import Awaited, read_awaited
+from konductor_core.flows.opening.latches import waiter_name
+from konductor_core.flows.reading.scenes import Awaited, read_awaited
 from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
 from tests.scripts.audit import assert_only_passing_keys

@@ -7,8 +7,8 @@ import pytest
 
 from konductor_core import Konductor, LeaseLost
 from konductor_core.controller.objects.restore import recover
-from konductor_core.flows import restore, upkeep
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.maintenance import restore, upkeep
 from konductor_core.settings.sharing import SharingPolicy
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT

@@ -10,7 +10,7 @@ from hypothesis.stateful import rule
 
 from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.load import load
-from konductor_core.flows.scenes import read_scene
+from konductor_core.flows.reading.scenes import read_scene
 from tests.scripts.bench import NAMESPACE
 from tests.scripts.machine import profile, try_out
 from tests.scripts.test_model_semaphore import SemaphoreMachine

@@ -4,7 +4,8 @@ import random
 
 import pytest
 
-from konductor_core.flows import holds, upkeep
+from konductor_core.flows import holds
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import JobStamp
 from tests.scripts.bench import NAMESPACE

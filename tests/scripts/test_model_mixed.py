@@ -11,8 +11,8 @@ from dataclasses import dataclass
 import pytest
 
 from konductor_core import NotFound
-from konductor_core.flows import pulse
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.maintenance import pulse
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import leased_object

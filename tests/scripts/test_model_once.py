@@ -8,7 +8,7 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.values.durations import MEMORY_TTL
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner

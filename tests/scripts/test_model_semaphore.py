@@ -10,8 +10,8 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, initialize, rule
 
-from konductor_core.flows.permits import RELEASE, RENEW
-from konductor_core.flows.steps import Call
+from konductor_core.flows.acquisition.permits import RELEASE, RENEW
+from konductor_core.flows.protocol.steps import Call
 from konductor_core.models import SemaphoreSpec, SemaphoreStatus
 from konductor_core.models.registry import SPECS as KINDS
 from konductor_core.values.durations import CLAIM_WINDOW, PROBE_WINDOW, WAITER_TTL

@@ -7,7 +7,7 @@ import threading
 from typing import TYPE_CHECKING
 
 from konductor_core import Konductor
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 

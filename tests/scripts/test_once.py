@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import AlreadyDone, InvalidInput, LeaseLost, NotFound, NotHolder, WaitTimeout, WouldBlock
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner

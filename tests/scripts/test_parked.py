@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import Impossible
-from konductor_core.flows import parked
+from konductor_core.flows.acquisition import parked
 from konductor_core.storage import keys as layout
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, HEARTBEAT, PARKED_TTL, WAITER_TTL
@@ -17,8 +17,8 @@ from tests.scripts.bench import NAMESPACE, Request
 from tests.support.servers import until
 
 if TYPE_CHECKING:
-    from konductor_core.flows.parked import Standing
-    from konductor_core.flows.permits import AcquireRequest
+    from konductor_core.flows.acquisition.parked import Standing
+    from konductor_core.flows.acquisition.permits import AcquireRequest
     from tests.scripts.bench import Bench
 
 SECOND = 1_000

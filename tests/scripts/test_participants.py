@@ -7,7 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from konductor_core import AsyncKonductor, Denied, Konductor, Unavailable, WaitTimeout
-from konductor_core.flows import barriers, upkeep
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.opening import barriers
 from konductor_core.values.identity import Kind
 from konductor_core.values.participants import COPY, VARIABLES, participant_of
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.flows import parked
+from konductor_core.flows.acquisition import parked
 from konductor_core.storage.reply_codes import Code
 from tests.scripts.audit import assert_leases_agree
 from tests.scripts.bench import NAMESPACE, UID

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.storage import keys
 from konductor_core.values.durations import DAY
 from konductor_core.values.process import Owner

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import WouldBlock
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, WAITER_TTL
 from konductor_core.values.process import Owner

@@ -2,8 +2,8 @@
 
 import pytest
 
-from konductor_core.flows import upkeep
-from konductor_core.flows.upkeep import Expected, Repeat
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance.upkeep import Expected, Repeat
 from konductor_core.models.failures import Failure
 from konductor_core.values.identity import Kind
 from tests.scripts.test_participants import BOTH, FIRST, SECOND, count, latch, pod

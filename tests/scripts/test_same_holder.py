@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.errors import Impossible, WouldBlock
-from konductor_core.flows import presence
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.maintenance import presence
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import CLAIM_WINDOW, PROBE_WINDOW, WAITER_TTL
 from konductor_core.values.process import Owner

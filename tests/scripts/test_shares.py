@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import Impossible, NotShared, WouldBlock
-from konductor_core.flows import guests
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.maintenance import guests
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.process import Owner
 from tests.scripts.audit import assert_shares_agree

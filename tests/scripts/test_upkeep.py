@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.storage.reply_codes import Code
 from tests.scripts.bench import NAMESPACE, UID
 

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.errors import InvalidInput, WouldBlock
-from konductor_core.flows.permits import Released
-from konductor_core.flows.restore import RecoveredPermits, restore
+from konductor_core.flows.acquisition.permits import Released
+from konductor_core.flows.maintenance.restore import RecoveredPermits, restore
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from koncli.terminated import TerminatedError
-from konductor_core.flows import presence
+from konductor_core.flows.maintenance import presence
 from konductor_core.pods.annotations import RUN_DIRECTORY
 from konductor_core.values.durations import HOUR
 from konductor_core.values.process import Owner

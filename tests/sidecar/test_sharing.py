@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from konductor_core.flows import guests, presence
+from konductor_core.flows.maintenance import guests, presence
 from tests.sidecar.client import Api
 from tests.sidecar.running import UID
 from tests.support.servers import until

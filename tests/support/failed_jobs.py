@@ -1,6 +1,6 @@
 """Failures of Jobs, as the controller reports them to Redis."""
 
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.models import Failure
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef

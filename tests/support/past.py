@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from koncli.ui.views import timeline
-from konductor_core.flows.scenes import read_scene
+from konductor_core.flows.reading.scenes import read_scene
 
 if TYPE_CHECKING:
     from konductor_core import Konductor

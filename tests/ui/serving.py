@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qs, urlsplit
 
-from konductor_core.flows.latches import waiter_name
-from konductor_core.flows.permits import AcquireRequest
-from konductor_core.flows.steps import Call
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.opening.latches import waiter_name
+from konductor_core.flows.protocol.steps import Call
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import leased_object

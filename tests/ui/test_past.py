@@ -17,7 +17,7 @@ from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline, timeline
 from koncli.ui.views.load import chart
 from konductor_core import Konductor
-from konductor_core.flows.scenes import Awaited, read_scene
+from konductor_core.flows.reading.scenes import Awaited, read_scene
 from konductor_core.values.identity import ObjectRef
 from tests.core.test_history import EVENTS, OBJECTS
 from tests.support.past import remember

@@ -1,5 +1,5 @@
-#!lua name=konductor_6101fb2a50
-local LIBRARY = 'konductor_6101fb2a50'
+#!lua name=konductor_155459117f
+local LIBRARY = 'konductor_155459117f'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -857,7 +857,7 @@ end
 lib.guests = {copy_pod=copy_pod, is_uninvited=is_uninvited, pod_fields=pod_fields}
 end
 do
-local POD_NOTE_TTL = '86400000' -- flows/pod_notes.py has the same
+local POD_NOTE_TTL = '86400000' -- flows/maintenance/pod_notes.py has the same
 local function note_pod(prefix, uid, installation)
 if installation and uid ~= '' then
 try('SET', prefix .. 'pod:' .. uid, installation, 'PX', POD_NOTE_TTL)

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 
 from koncli.local.control.bodies import job_body, pod_body
 from konductor_core.errors import BelowZero, KonductorError
-from konductor_core.flows import barriers, upkeep
-from konductor_core.flows.objects import resolve
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.opening import barriers
+from konductor_core.flows.protocol.objects import resolve
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.durations import EXIST_TIMEOUT
 from konductor_core.values.identity import Kind

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.local.control.arrivals import LocalArrivals
 from konductor_core.errors import KonductorError
-from konductor_core.flows.objects import resolve
+from konductor_core.flows.protocol.objects import resolve
 from konductor_core.values.identity import Kind
 from konductor_webhook.injection.containers import VOLUME_NAME
 

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any, Final
 from koncli.local.control.bodies import deployment_body, job_body, pod_body
 from koncli.local.control.objects import KEYS, RETRY_S
 from konductor_core.errors import InvalidInput, KonductorError, NotFound
-from konductor_core.flows import gates, snapshots
+from konductor_core.flows.opening import gates
+from konductor_core.flows.reading import snapshots
 from konductor_core.gates.evaluate import is_news, judge, references
 from konductor_core.gates.facts import FACTS, Fact, fact_of
 from konductor_core.models import GateStatus

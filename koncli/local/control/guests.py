@@ -7,7 +7,7 @@ import contextlib
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import KonductorError
-from konductor_core.flows.guests import note_guests
+from konductor_core.flows.maintenance.guests import note_guests
 from konductor_core.values.durations import HEARTBEAT, SECOND
 from konductor_core.values.guests import listed
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.follow import Follower
 from konductor_core.errors import Denied, KonductorError, NotFound
-from konductor_core.flows.upkeep import reclaim
+from konductor_core.flows.maintenance.upkeep import reclaim
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 

@@ -12,7 +12,7 @@ from konductor_core.drivers._async.pool import AsyncConnectionPool
 from konductor_core.drivers._async.server import AsyncServer
 from konductor_core.drivers.failures import is_full, is_unsupported
 from konductor_core.drivers.topology.slots import SLOTS, UNKNOWN_HOST
-from konductor_core.flows.steps import Command
+from konductor_core.flows.protocol.steps import Command
 from konductor_core.storage import keys
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ from konductor_core.controller.datastore.functions import fields_of
 from konductor_core.controller.watches.view import moment_ms
 from konductor_core.drivers.tls import authority
 from konductor_core.errors import KonductorError
-from konductor_core.flows.steps import Command
+from konductor_core.flows.protocol.steps import Command
 from konductor_core.pods.annotations import REDIS_CERTIFICATE, REDIS_SERVICE
 from konductor_core.settings.connection import present
 from konductor_core.values.durations import MINUTE, rfc3339

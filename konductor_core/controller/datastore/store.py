@@ -16,8 +16,11 @@ from konductor_core.drivers._async.driver import AsyncDriver
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL
 from konductor_core.errors import InvalidInput, NotFound, Unreadable
-from konductor_core.flows import objects, parked, snapshots, upkeep
-from konductor_core.flows.steps import Command
+from konductor_core.flows.acquisition import parked
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.protocol import objects
+from konductor_core.flows.protocol.steps import Command
+from konductor_core.flows.reading import snapshots
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE
 from konductor_core.storage import keys as layout
@@ -30,9 +33,9 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Mapping
 
     from konductor_core.drivers.tasks.connection import AsyncConnection
-    from konductor_core.flows.objects import Defined
-    from konductor_core.flows.snapshots import KeysStatus
-    from konductor_core.flows.steps import Flow
+    from konductor_core.flows.protocol.objects import Defined
+    from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models import Spec
     from konductor_core.models.objects import Status
     from konductor_core.settings.config import Settings

@@ -17,7 +17,7 @@ from konductor_core.controller.datastore.fleet import perform_all
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.drivers.eviction import eviction, info_fields
 from konductor_core.drivers.failures import is_unsupported
-from konductor_core.flows.steps import Command
+from konductor_core.flows.protocol.steps import Command
 from konductor_core.storage import keys
 from konductor_core.values.clock import boottime
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.installation.records import Records
 from konductor_core.errors import Unavailable
-from konductor_core.flows import installation
+from konductor_core.flows.maintenance import installation
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import Kind, ObjectRef

@@ -14,7 +14,7 @@ from konductor_core.controller.installation.unadopted import delete_unused, find
 from konductor_core.controller.watches.access import configuration, connect
 from konductor_core.controller.watches.view import Namespace, View
 from konductor_core.errors import Denied
-from konductor_core.flows.installation import read_mark
+from konductor_core.flows.maintenance.installation import read_mark
 from konductor_core.values.installation import GUIDE
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.installation.records import Records
 from konductor_core.errors import Denied, NotFound, WaitTimeout
-from konductor_core.flows import installation, upkeep
+from konductor_core.flows.maintenance import installation, upkeep
 from konductor_core.handles._async.permits import AsyncSemaphore
 from konductor_core.handles.caller import Caller
 from konductor_core.pods.annotations import CONTROLLER

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.errors import Owned
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.models import PermitStatus
 from konductor_core.values.installation import INHERITED, INHERITED_OWNER
 

@@ -19,8 +19,8 @@ from konductor_core.controller.watches.reflector import NamespaceReflectors
 from konductor_core.controller.watches.view import Workload
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows.gates import evaluate, in_run
-from konductor_core.flows.snapshots import read_keys
+from konductor_core.flows.opening.gates import evaluate, in_run
+from konductor_core.flows.reading.snapshots import read_keys
 from konductor_core.gates import evaluate as gates
 from konductor_core.gates.cycles import CycleSearch
 from konductor_core.gates.facts import FACTS, Fact, fact_of

@@ -23,7 +23,7 @@ from konductor_core.values.durations import MAX_MS, rfc3339, to_text
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from konductor_core.flows.snapshots import KeysStatus
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models.objects import Status
 
 __all__ = ["DEGRADED", "EVICTS", "Problem", "project", "project_absent", "status_patch"]

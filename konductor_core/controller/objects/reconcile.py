@@ -19,7 +19,7 @@ from konductor_core.controller.objects.limits import StatusSizes
 from konductor_core.controller.objects.projection import DEGRADED, Problem, project, project_absent, status_patch
 from konductor_core.controller.watches.view import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import Conflict, Forbidden, Missing
 from konductor_core.models import BarrierStatus
 from konductor_core.pods.annotations import CONTROLLER, MIRROR_LABEL
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.objects.limits import ObjectLimit
     from konductor_core.controller.observability.events import EventWriter
     from konductor_core.controller.watches.view import View
-    from konductor_core.flows.snapshots import KeysStatus
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Spec
     from konductor_core.models.objects import Status

@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.watches.view import moment_ms
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows import restore as recovery
-from konductor_core.flows import upkeep
-from konductor_core.flows.conflicts import Newest
-from konductor_core.flows.restore import (
+from konductor_core.flows.acquisition.conflicts import Newest
+from konductor_core.flows.maintenance import restore as recovery
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.maintenance.restore import (
     RecoveredBarrier,
     RecoveredGate,
     RecoveredLease,
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.faults import Faults
     from konductor_core.controller.watches.view import Resource, View
-    from konductor_core.flows.restore import RecoveredState
+    from konductor_core.flows.maintenance.restore import RecoveredState
     from konductor_core.models import Spec
     from konductor_core.values.identity import ObjectRef
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from konductor_core.controller.watches.view import Resource
 from konductor_core.errors import Unavailable
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiError
 from konductor_core.models import SPECS
 from konductor_core.values.identity import GROUP

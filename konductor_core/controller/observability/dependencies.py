@@ -15,8 +15,8 @@ from redis.exceptions import RedisError, ResponseError
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.errors import Unavailable
-from konductor_core.flows import upkeep
-from konductor_core.flows.steps import Command
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.protocol.steps import Command
 from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.storage import administration, keys

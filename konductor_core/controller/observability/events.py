@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.observability.allowance import Allowance
-from konductor_core.flows import objects
+from konductor_core.flows.protocol import objects
 from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, Missing
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.durations import MINUTE, rfc3339

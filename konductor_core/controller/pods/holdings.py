@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from konductor_core.flows import parked
+from konductor_core.flows.acquisition import parked
 from konductor_core.models import PermitStatus
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import ObjectRef

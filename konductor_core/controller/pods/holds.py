@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.flows import holds, upkeep
+from konductor_core.flows import holds
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import ENABLED_LABEL, Annotation

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
-from konductor_core.flows import pod_notes
+from konductor_core.flows.maintenance import pod_notes
 
 if TYPE_CHECKING:
     from collections.abc import Callable

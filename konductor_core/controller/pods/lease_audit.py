@@ -15,8 +15,9 @@ from konductor_core.controller.pods.lost_leases import cause_of, wanted_by
 from konductor_core.controller.pods.reclaim import ALL_HOLDERS
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
-from konductor_core.flows import objects, upkeep
-from konductor_core.flows.leases import pod_of_loss
+from konductor_core.flows.acquisition.leases import pod_of_loss
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.protocol import objects
 from konductor_core.models import PermitStatus, SemaphoreSpec
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values.guests import holder_in

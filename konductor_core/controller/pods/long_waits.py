@@ -15,7 +15,7 @@ from konductor_core.errors import Unavailable
 from konductor_core.explain import sentences
 from konductor_core.explain.causes import Diagnosis
 from konductor_core.explain.graph import WaitGraph
-from konductor_core.flows.scenes import Scene, read_awaited, read_scene, read_with_hosts
+from konductor_core.flows.reading.scenes import Scene, read_awaited, read_scene, read_with_hosts
 from konductor_core.pods.annotations import ACQUIRES, ENABLED_LABEL, WAITS
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import ObjectRef

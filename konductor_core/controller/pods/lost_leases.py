@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows.leases import pod_of_loss, reason_of_loss
-from konductor_core.flows.obstacles import printable
+from konductor_core.flows.acquisition.leases import pod_of_loss, reason_of_loss
+from konductor_core.flows.reading.obstacles import printable
 from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import LEASE_LOST, STOPPED, Annotation

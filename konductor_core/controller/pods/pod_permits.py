@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, NotShared, Superseded, Unavailable
-from konductor_core.flows import parked
+from konductor_core.flows.acquisition import parked
 from konductor_core.kube_client import ApiError, Scope
 from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
 from konductor_core.storage.reply_codes import Code
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import Pod, View
-    from konductor_core.flows.parked import Standing
-    from konductor_core.flows.permits import AcquireRequest
+    from konductor_core.flows.acquisition.parked import Standing
+    from konductor_core.flows.acquisition.permits import AcquireRequest
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.pods.coordination import Coordination
     from konductor_core.values.identity import ObjectRef

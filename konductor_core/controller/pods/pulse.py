@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, KonductorError, Unavailable
-from konductor_core.flows import pulse
+from konductor_core.flows.maintenance import pulse
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values.durations import MINUTE
 

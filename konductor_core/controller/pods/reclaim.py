@@ -20,7 +20,7 @@ from konductor_core.controller.pods.known_pods import KnownPods
 from konductor_core.controller.watches.view import Pod
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
-from konductor_core.flows import presence, upkeep
+from konductor_core.flows.maintenance import presence, upkeep
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import PermitStatus
 

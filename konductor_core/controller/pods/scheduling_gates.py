@@ -18,7 +18,7 @@ from konductor_core.controller.pods.pod_permits import TAKEN, PodPermits
 from konductor_core.controller.watches.view import Pod
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.flows.obstacles import printable
+from konductor_core.flows.reading.obstacles import printable
 from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED

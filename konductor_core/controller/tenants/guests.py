@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.controller.datastore.redis_users import NoRights
 from konductor_core.controller.datastore.store import BUSY_KEYS
 from konductor_core.errors import Unavailable, quoted
-from konductor_core.flows import guests, upkeep
+from konductor_core.flows.maintenance import guests, upkeep
 from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import CONNECTION_SECRET, GUESTS

@@ -27,7 +27,7 @@ from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Table, moment_ms
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Owned, Unavailable
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, Forbidden, Missing, Scope
 from konductor_core.pods.annotations import (
     CA_KEY,

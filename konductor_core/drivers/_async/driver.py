@@ -15,8 +15,8 @@ from konductor_core.drivers.retries import Attempts, call_timeout
 from konductor_core.drivers.tasks.runtime import AsyncLocal, call_back, check_callback, finish, sleep
 from konductor_core.drivers.topology.deployment import Deployment
 from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.flows.steps import NO_FAILOVER, Call, Clock, Command, Report, Undo, Warn
-from konductor_core.flows.unreadable import MISREAD, refuse_misread
+from konductor_core.flows.protocol.steps import NO_FAILOVER, Call, Clock, Command, Report, Undo, Warn
+from konductor_core.flows.protocol.unreadable import MISREAD, refuse_misread
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers.clients import ClientDescription
     from konductor_core.drivers.credentials import CredentialProvider
     from konductor_core.drivers.tasks.runtime import AsyncFlag
-    from konductor_core.flows.steps import Answer, Flow, Notify
+    from konductor_core.flows.protocol.steps import Answer, Flow, Notify
     from konductor_core.settings.config import Settings
 
 __all__ = ["AsyncDriver"]

@@ -11,7 +11,7 @@ from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_
 from konductor_core.drivers.tasks.runtime import AsyncCallLimit
 from konductor_core.drivers.tasks.subscriptions import AsyncSubscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
-from konductor_core.flows.steps import CONFIGURED, REPORTED, Answer, Call, Command
+from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
 from konductor_core.storage.library import SOURCE
 from konductor_core.values.clock import boottime

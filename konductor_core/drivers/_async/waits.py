@@ -17,8 +17,8 @@ from konductor_core.drivers.failures import is_demoted, is_full, is_moving
 from konductor_core.drivers.tasks.connection import AsyncConnection
 from konductor_core.drivers.tasks.runtime import AsyncFlag
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, Borrowed
-from konductor_core.flows.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
-from konductor_core.flows.waiting import MIN_CALL_TIMEOUT
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
+from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers._async.routing import AsyncServers
     from konductor_core.drivers._async.server import AsyncServer
     from konductor_core.drivers.tasks.subscriptions import AsyncSubscription
-    from konductor_core.flows.steps import Call, Step
+    from konductor_core.flows.protocol.steps import Call, Step
 
 __all__ = ["AsyncSession"]
 

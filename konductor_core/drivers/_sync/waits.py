@@ -18,8 +18,8 @@ from konductor_core.drivers.failures import is_demoted, is_full, is_moving
 from konductor_core.drivers.threads.connection import Connection
 from konductor_core.drivers.threads.runtime import Flag
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, Borrowed
-from konductor_core.flows.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
-from konductor_core.flows.waiting import MIN_CALL_TIMEOUT
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
+from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers._sync.routing import Servers
     from konductor_core.drivers._sync.server import Server
     from konductor_core.drivers.threads.subscriptions import Subscription
-    from konductor_core.flows.steps import Call, Step
+    from konductor_core.flows.protocol.steps import Call, Step
 
 __all__ = ["Session"]
 

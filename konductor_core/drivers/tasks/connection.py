@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from konductor_core.drivers.options import Options, Target
-    from konductor_core.flows.steps import Words
+    from konductor_core.flows.protocol.steps import Words
 
 __all__ = ["AsyncConnection"]
 

@@ -18,7 +18,7 @@ from konductor_core.drivers.failures import no_answer
 if TYPE_CHECKING:
     from konductor_core.drivers.tasks.connection import AsyncConnection
     from konductor_core.drivers.topology.pools import Lender
-    from konductor_core.flows.steps import Answer, Call
+    from konductor_core.flows.protocol.steps import Answer, Call
 
 __all__ = ["AsyncSubscription", "AsyncSubscriptions"]
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     import ssl
 
     from konductor_core.drivers.options import Options, Target
-    from konductor_core.flows.steps import Words
+    from konductor_core.flows.protocol.steps import Words
     from konductor_core.settings.config import Route
 
 __all__ = ["Connection"]

@@ -14,15 +14,15 @@ from redis.exceptions import NoPermissionError, RedisError
 from redis.exceptions import TimeoutError as RedisTimeoutError
 
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT, Borrowed
-from konductor_core.flows.steps import RESUBSCRIBED, Answer
-from konductor_core.flows.waiting import MIN_CALL_TIMEOUT
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer
+from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
     from konductor_core.drivers.threads.connection import Connection
     from konductor_core.drivers.topology.pools import Lender
-    from konductor_core.flows.steps import Call, Words
+    from konductor_core.flows.protocol.steps import Call, Words
 
 __all__ = ["Subscription", "Subscriptions"]
 

@@ -10,7 +10,7 @@ from redis.crc import REDIS_CLUSTER_HASH_SLOTS, key_slot
 from redis.exceptions import MovedError, ResponseError
 
 from konductor_core.drivers.failures import CLOSED
-from konductor_core.flows.steps import Command
+from konductor_core.flows.protocol.steps import Command
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

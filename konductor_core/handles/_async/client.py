@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers.credentials import CredentialProvider
     from konductor_core.explain.explanation import Explanation
     from konductor_core.explain.overview import Overview
-    from konductor_core.flows.steps import Notify
+    from konductor_core.flows.protocol.steps import Notify
     from konductor_core.handles._async.base import AsyncHandle
     from konductor_core.handles._async.latches import AsyncBarrier, AsyncGate, AsyncWaitGroup
     from konductor_core.handles._async.leases import AsyncLeases

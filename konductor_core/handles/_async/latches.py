@@ -19,12 +19,12 @@ from konductor_core.values.names import check_count, check_holder
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from konductor_core.flows.barriers import Arrived, Opened
-    from konductor_core.flows.failing import Transition
-    from konductor_core.flows.gates import Overridden, Passed
-    from konductor_core.flows.objects import Defined
-    from konductor_core.flows.steps import Notify
-    from konductor_core.flows.waitgroups import Counted, Finished
+    from konductor_core.flows.opening.barriers import Arrived, Opened
+    from konductor_core.flows.opening.failing import Transition
+    from konductor_core.flows.opening.gates import Overridden, Passed
+    from konductor_core.flows.opening.waitgroups import Counted, Finished
+    from konductor_core.flows.protocol.objects import Defined
+    from konductor_core.flows.protocol.steps import Notify
     from konductor_core.models import (
         BarrierSpec,
         BarrierStatus,

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._async.driver import AsyncDriver
-    from konductor_core.flows.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import Hold, Released
     from konductor_core.values.durations import Duration
 
 __all__ = ["AsyncLeases"]

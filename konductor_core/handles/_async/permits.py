@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.flows.permits import Hold
+from konductor_core.flows.acquisition.permits import Hold
 from konductor_core.handles._async.base import AsyncHandle
 from konductor_core.handles._async.pauses import AsyncPausable
 from konductor_core.handles.async_lease import (
@@ -28,9 +28,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from typing import Unpack
 
-    from konductor_core.flows.objects import Defined
-    from konductor_core.flows.permits import Released
-    from konductor_core.flows.steps import Flow, Notify
+    from konductor_core.flows.acquisition.permits import Released
+    from konductor_core.flows.protocol.objects import Defined
+    from konductor_core.flows.protocol.steps import Flow, Notify
     from konductor_core.models import PermitStatus, Policy, SemaphoreSpec, SemaphoreStatus
     from konductor_core.values.durations import Duration
 

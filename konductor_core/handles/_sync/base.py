@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, ClassVar, Final, TypeVar
 
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, KeyNeeded, Unavailable
-from konductor_core.flows.waiting import MIN_CALL_TIMEOUT
+from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.names import check_count
 
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from konductor_core.drivers._sync.driver import Driver
-    from konductor_core.flows.objects import Defined
-    from konductor_core.flows.snapshots import KeysStatus
-    from konductor_core.flows.steps import Flow, Notify
+    from konductor_core.flows.protocol.objects import Defined
+    from konductor_core.flows.protocol.steps import Flow, Notify
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.handles.caller import Caller
     from konductor_core.models import Event, Spec
     from konductor_core.storage.keys import ObjectKeys

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers.credentials import CredentialProvider
     from konductor_core.explain.explanation import Explanation
     from konductor_core.explain.overview import Overview
-    from konductor_core.flows.steps import Notify
+    from konductor_core.flows.protocol.steps import Notify
     from konductor_core.handles._sync.base import Handle
     from konductor_core.handles._sync.latches import Barrier, Gate, WaitGroup
     from konductor_core.handles._sync.leases import Leases

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from typing import Unpack
 
-    from konductor_core.flows.objects import Defined
-    from konductor_core.flows.permits import Released
-    from konductor_core.flows.steps import Notify
+    from konductor_core.flows.acquisition.permits import Released
+    from konductor_core.flows.protocol.objects import Defined
+    from konductor_core.flows.protocol.steps import Notify
     from konductor_core.handles._sync.permits import AcquireOptions, GuardOptions
     from konductor_core.handles.lease import Lease
     from konductor_core.models import LeaseStatus, LockSpec, MutexStatus, OnConflict, RWMutexStatus

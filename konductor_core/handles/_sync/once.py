@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Unpack
 
-    from konductor_core.flows.onces import Completed, Done
-    from konductor_core.flows.steps import Notify
+    from konductor_core.flows.opening.onces import Completed, Done
+    from konductor_core.flows.protocol.steps import Notify
     from konductor_core.handles._sync.permits import AcquireOptions
     from konductor_core.models import OnceStatus
     from konductor_core.values.durations import Duration

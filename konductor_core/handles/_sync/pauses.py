@@ -12,7 +12,7 @@ from konductor_core.values.durations import to_ms
 from konductor_core.values.names import check_text
 
 if TYPE_CHECKING:
-    from konductor_core.flows.pauses import Paused
+    from konductor_core.flows.acquisition.pauses import Paused
     from konductor_core.values.durations import Duration
 
 __all__ = ["Pausable"]

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from koncli.output.formats import message
 from konductor_core.errors import KonductorError, LeaseLost, NotFound, WouldBlock
-from konductor_core.flows import presence
-from konductor_core.flows.leases import ENDED, lost_detail
+from konductor_core.flows.acquisition.leases import ENDED, lost_detail
+from konductor_core.flows.maintenance import presence
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import ObjectRef
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.aio import AsyncKonductor
-    from konductor_core.flows.permits import Released
-    from konductor_core.flows.steps import Flow
+    from konductor_core.flows.acquisition.permits import Released
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.handles._async.permits import AsyncPermitHandle
     from konductor_core.handles.async_lease import AsyncLease
 

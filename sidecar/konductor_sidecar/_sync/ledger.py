@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from koncli.output.formats import message
 from konductor_core.errors import KonductorError, LeaseLost, NotFound, WouldBlock
-from konductor_core.flows import presence
-from konductor_core.flows.leases import ENDED, lost_detail
+from konductor_core.flows.acquisition.leases import ENDED, lost_detail
+from konductor_core.flows.maintenance import presence
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import ObjectRef
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.client import Konductor
-    from konductor_core.flows.permits import Released
-    from konductor_core.flows.steps import Flow
+    from konductor_core.flows.acquisition.permits import Released
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.handles._sync.permits import PermitHandle
     from konductor_core.handles.lease import Lease
 

@@ -15,8 +15,8 @@ from konductor_sidecar.api.documents import handle, status
 from konductor_sidecar.api.http import Refusal
 
 if TYPE_CHECKING:
-    from konductor_core.flows.onces import Completed
-    from konductor_core.flows.pauses import Paused
+    from konductor_core.flows.acquisition.pauses import Paused
+    from konductor_core.flows.opening.onces import Completed
     from konductor_core.values.identity import ObjectRef
     from konductor_sidecar._async.ledger import AsyncHeld
     from konductor_sidecar.api.documents import Body, Document, Verb

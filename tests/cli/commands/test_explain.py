@@ -15,7 +15,7 @@ import pytest
 
 from konductor_core import AsyncKonductor
 from konductor_core.errors import NotFound
-from konductor_core.flows import scenes
+from konductor_core.flows.reading import scenes
 from tests.support.servers import until
 
 if TYPE_CHECKING:

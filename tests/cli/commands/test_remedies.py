@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.support.clocks import AgeingClock

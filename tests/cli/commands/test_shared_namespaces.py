@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 import pytest
 import redis
 
-from konductor_core.flows.guests import note_hosts
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.maintenance.guests import note_hosts
 from konductor_core.storage import acl
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.guests import split_guest

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.flows.steps import Command
+from konductor_core.flows.protocol.steps import Command
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from konductor_core import Konductor
 from konductor_core.controller.datastore.store import Store
-from konductor_core.flows import upkeep
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.models import SemaphoreSpec
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind, ObjectRef

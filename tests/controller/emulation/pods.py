@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from konductor_core.flows import permits
+from konductor_core.flows.acquisition import permits
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -12,7 +12,7 @@ from konductor_core.values.process import Owner
 from tests.controller.emulation.api import JOBS, PODS
 
 if TYPE_CHECKING:
-    from konductor_core.flows.permits import Hold
+    from konductor_core.flows.acquisition.permits import Hold
     from tests.controller.stage import Stage
 
 __all__ = ["acquire", "delete", "end", "job", "new", "uid_of"]

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core import AsyncKonductor, Denied
 from konductor_core.controller.installation import claim, takeover
-from konductor_core.flows import installation, upkeep
+from konductor_core.flows.maintenance import installation, upkeep
 from konductor_core.storage import keys
 from konductor_core.values.identity import Kind
 from konductor_core.values.installation import Mark

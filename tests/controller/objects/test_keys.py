@@ -11,7 +11,7 @@ from konductor_core.controller.datastore import store
 from konductor_core.controller.objects import reconcile
 from konductor_core.controller.objects.restore import recover_keyed
 from konductor_core.errors import LeaseLost, NotFound, WouldBlock
-from konductor_core.flows.restore import RecoveredPermits
+from konductor_core.flows.maintenance.restore import RecoveredPermits
 from konductor_core.models import MutexSpec
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind

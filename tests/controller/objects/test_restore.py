@@ -9,8 +9,8 @@ import pytest
 
 from konductor_core import AsyncKonductor
 from konductor_core.controller.objects.restore import INTERVAL, recover
-from konductor_core.flows.leases import RETRY
-from konductor_core.flows.restore import RecoveredBarrier, RecoveredPermits
+from konductor_core.flows.acquisition.leases import RETRY
+from konductor_core.flows.maintenance.restore import RecoveredBarrier, RecoveredPermits
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from konductor_core import Konductor
 from konductor_core.controller.observability.monitoring import Metrics
-from konductor_core.flows.permits import AcquireRequest
+from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.guests import SHARED_WITH

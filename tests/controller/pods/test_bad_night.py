@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from kubernetes.aio.client import Configuration
 
-from konductor_core.flows import barriers
+from konductor_core.flows.opening import barriers
 from konductor_core.gates.facts import pod_fact
 from konductor_core.pods.annotations import COORDINATED_LABEL, JOB_INDEX, JOB_NAME, JOB_UID
 from konductor_core.storage.keys import ObjectKeys

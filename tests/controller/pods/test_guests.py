@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.controller.pods.reclaim import Reclaim
 from konductor_core.errors import WouldBlock
-from konductor_core.flows import leases
+from konductor_core.flows.acquisition import leases
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from konductor_core.flows import permits
+from konductor_core.flows.acquisition import permits
 from konductor_core.pods.annotations import STOPPED
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.holds import job_holder

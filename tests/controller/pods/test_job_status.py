@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.flows import barriers
+from konductor_core.flows.opening import barriers
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.participants import participant_of
 from tests.controller.emulation import pods, workloads

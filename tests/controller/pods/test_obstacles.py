@@ -7,7 +7,8 @@ import pytest
 
 from konductor_core.controller.pods.obstacles import refused_jobs, reports
 from konductor_core.errors import NotFound, WouldBlock
-from konductor_core.flows import obstacles, upkeep
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.reading import obstacles
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.controller.pods import pod_permits
-from konductor_core.flows import parked
+from konductor_core.flows.acquisition import parked
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS

@@ -11,9 +11,9 @@ import pytest
 from konductor_core import Konductor
 from konductor_core.controller.watches.view import Pod
 from konductor_core.explain.overview import overview
-from konductor_core.flows import pod_notes, presence
-from konductor_core.flows.permits import AcquireRequest
-from konductor_core.flows.scenes import read_scene
+from konductor_core.flows.acquisition.permits import AcquireRequest
+from konductor_core.flows.maintenance import pod_notes, presence
+from konductor_core.flows.reading.scenes import read_scene
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.process import Owner

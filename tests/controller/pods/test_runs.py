@@ -14,7 +14,7 @@ from tests.controller.stage import Stage, eventually
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from konductor_core.flows.snapshots import KeysStatus
+    from konductor_core.flows.reading.snapshots import KeysStatus
     from tests.support.servers import Server
 
 GATE = "konductor.io/wait"

@@ -6,7 +6,9 @@ from konductor_core import LeaseLost
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.arrivals.ledger import Ledger
 from konductor_core.controller.pods.holds import API_TIMEOUT, RETRY, Holds
-from konductor_core.flows import holds, permits, upkeep
+from konductor_core.flows import holds
+from konductor_core.flows.acquisition import permits
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.storage import keys
 from konductor_core.values.holds import job_holder
 from konductor_core.values.identity import ObjectRef

@@ -5,8 +5,8 @@ import pytest
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.lease_audit import RESTORING, STATUS_DELAY, LeaseAudit
 from konductor_core.controller.pods.lost_leases import LostLeases
-from konductor_core.flows import upkeep
-from konductor_core.flows.leases import lost_detail
+from konductor_core.flows.acquisition.leases import lost_detail
+from konductor_core.flows.maintenance import upkeep
 from tests.controller.rules.world import DELETING, containers, ref
 
 pytestmark = pytest.mark.skipping_loop

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from konductor_core.controller.pods.lost_leases import LostLeases
-from konductor_core.flows.leases import lost_detail
+from konductor_core.flows.acquisition.leases import lost_detail
 from konductor_core.models import Event
 from konductor_core.pods.annotations import LEASE_LOST, STOPPED
 from tests.controller.rules.world import DELETING, START, containers, pod_key, ref

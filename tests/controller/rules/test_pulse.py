@@ -4,7 +4,7 @@ import pytest
 
 from konductor_core.controller.pods.pulse import AT_ONCE, INTERVAL, SECRET_DELAY, Pulse
 from konductor_core.errors import KonductorError
-from konductor_core.flows import pulse
+from konductor_core.flows.maintenance import pulse
 from konductor_core.storage import keys
 from tests.controller.rules.world import START
 

@@ -6,7 +6,8 @@ from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods import reclaim
 from konductor_core.controller.pods.known_pods import MEMORY, REFRESH
 from konductor_core.controller.pods.reclaim import SETTLE, SWEEP_INTERVAL, Reclaim
-from konductor_core.flows import parked, pod_notes, presence
+from konductor_core.flows.acquisition import parked
+from konductor_core.flows.maintenance import pod_notes, presence
 from konductor_core.storage import keys
 from tests.controller.rules.world import DELETING, OURS, containers, pod_key, ref
 

@@ -8,7 +8,7 @@ import pytest
 from konductor_core.controller.pods import pod_permits
 from konductor_core.controller.pods.pod_permits import HEARTBEAT, REFUSED, SAME_HOLDER, TOGETHER
 from konductor_core.controller.pods.scheduling_gates import CHECK_INTERVAL, SchedulingGates
-from konductor_core.flows import parked
+from konductor_core.flows.acquisition import parked
 from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.holds import job_holder

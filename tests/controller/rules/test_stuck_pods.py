@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core import WouldBlock
 from konductor_core.controller.pods.obstacles import stuck_pods
-from konductor_core.flows.obstacles import Obstacle
+from konductor_core.flows.reading.obstacles import Obstacle
 from tests.controller.rules.world import DELETING, RUNS, containers, pod_key
 
 pytestmark = pytest.mark.skipping_loop

@@ -27,7 +27,8 @@ from konductor_core.controller.watches.access import RULES
 from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.controller.watches.view import Namespace, Pod, Resource, View
 from konductor_core.errors import Unavailable
-from konductor_core.flows import permits, upkeep
+from konductor_core.flows.acquisition import permits
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiUnavailable, Conflict, KubernetesClient, Missing
 from konductor_core.pods.annotations import COORDINATED_LABEL, ENABLED_LABEL, KEEPER
 from konductor_core.values.durations import HOUR, rfc3339

@@ -6,7 +6,7 @@ import redis
 from konductor_core import Konductor, NotShared, WouldBlock
 from konductor_core.controller.datastore.redis_users import RedisUsers
 from konductor_core.controller.datastore.store import Store
-from konductor_core.flows import guests
+from konductor_core.flows.maintenance import guests
 from konductor_core.storage import acl
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from konductor_core.flows.upkeep import EXPECTED, Repeat
+from konductor_core.flows.maintenance.upkeep import EXPECTED, Repeat
 from konductor_core.models.failures import Failure
 from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX, STOPPED, SUPERSEDED
 from konductor_core.work.roster import Times, roster

@@ -3,8 +3,8 @@
 import pytest
 
 from konductor_core import BarrierFailed, Denied, InvalidInput, KonductorError, Unavailable, WaitTimeout, WouldBlock
-from konductor_core.flows import guests
-from konductor_core.flows.barriers import withdraw
+from konductor_core.flows.maintenance import guests
+from konductor_core.flows.opening.barriers import withdraw
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp

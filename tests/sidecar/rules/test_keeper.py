@@ -9,8 +9,8 @@ import pytest
 
 from koncli.terminated import TerminatedError
 from konductor_core import WouldBlock
-from konductor_core.flows import presence
-from konductor_core.flows.leases import ENDED, lost_detail
+from konductor_core.flows.acquisition.leases import ENDED, lost_detail
+from konductor_core.flows.maintenance import presence
 from konductor_core.storage import keys
 from konductor_core.values.durations import HEARTBEAT
 from konductor_sidecar import app_exit, hand_over, keeper

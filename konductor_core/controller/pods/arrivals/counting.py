@@ -15,7 +15,8 @@ from konductor_core.controller.pods.arrivals.epochs import Epochs
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
 from konductor_core.explain.graph import failures
-from konductor_core.flows import barriers, upkeep
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.opening import barriers
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET
 from konductor_core.values.identity import Kind, ObjectRef

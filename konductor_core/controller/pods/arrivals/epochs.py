@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.flows import objects
+from konductor_core.flows.protocol import objects
 from konductor_core.values.durations import SECOND
 from konductor_core.work.attempts import moment_ms
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
-    from konductor_core.flows.upkeep import Epoch
+    from konductor_core.flows.maintenance.upkeep import Epoch
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.identity import ObjectRef
     from konductor_core.work.attempts import Attempt

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from konductor_core.check.pipeline import Part, Pipeline
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Pod, Table
-from konductor_core.flows.obstacles import Obstacle
+from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import WAITS
 from konductor_core.values.identity import Kind, ObjectRef

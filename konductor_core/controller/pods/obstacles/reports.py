@@ -14,8 +14,8 @@ from konductor_core.errors import Unavailable
 from konductor_core.explain.deadlock import quota_deadlocks
 from konductor_core.explain.graph import WaitGraph
 from konductor_core.explain.sentences import deadlocked
-from konductor_core.flows import obstacles
-from konductor_core.flows.scenes import read_scene
+from konductor_core.flows.reading import obstacles
+from konductor_core.flows.reading.scenes import read_scene
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.values.identity import ObjectRef
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.stalls import Stalls
     from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import View
-    from konductor_core.flows.obstacles import Obstacle
+    from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.kube_client import KubernetesClient
 
 __all__ = ["Obstacles"]

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import InvalidInput
-from konductor_core.flows.obstacles import UNREADY, Obstacle
+from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
 from konductor_core.values.guests import holder_in
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import InvalidInput
-from konductor_core.flows.obstacles import Obstacle
+from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.durations import SECOND, about

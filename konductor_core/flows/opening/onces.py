@@ -6,16 +6,16 @@ import math
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import AlreadyDone, LeaseLost, NotHolder
-from konductor_core.flows.latches import Wait, check_replicas
-from konductor_core.flows.objects import absent
-from konductor_core.flows.steps import REPORTED, Call, Flow
+from konductor_core.flows.opening.latches import Wait, check_replicas
+from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
     from konductor_core.errors import KonductorError
-    from konductor_core.flows.latches import LatchState
+    from konductor_core.flows.opening.latches import LatchState
     from konductor_core.storage.keys import ObjectKeys
 __all__ = ["Completed", "Done", "complete", "fail", "wait"]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from konductor_core.flows.steps import Call, Command, Flow
+from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from konductor_core.flows.objects import list_objects
-from konductor_core.flows.steps import Command, Flow
+from konductor_core.flows.protocol.objects import list_objects
+from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.values.installation import INHERITED_OWNER, Mark
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.flows.steps import Clock, Command, Flow, Pause
+from konductor_core.flows.protocol.steps import Clock, Command, Flow, Pause
 from konductor_core.values.durations import HEARTBEAT
 
 if TYPE_CHECKING:
-    from konductor_core.flows.permits import Hold
+    from konductor_core.flows.acquisition.permits import Hold
 
 __all__ = ["Newest", "await_winner"]
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import BelowZero, WaitGroupFailed
-from konductor_core.flows.latches import Wait, call_when_created, check_replicas, since
-from konductor_core.flows.steps import REPORTED, Call, Flow
+from konductor_core.flows.opening.latches import Wait, call_when_created, check_replicas, since
+from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.participants import Participant
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
-    from konductor_core.flows.latches import LatchState
+    from konductor_core.flows.opening.latches import LatchState
     from konductor_core.storage.keys import ObjectKeys
 __all__ = ["Counted", "Finished", "add", "done", "wait"]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from konductor_core.flows.steps import Command, Flow, Pause
+from konductor_core.flows.protocol.steps import Command, Flow, Pause
 from konductor_core.storage import keys as layout
 
 __all__ = ["LINGER", "is_gone", "leave", "linger", "lives_for", "note_gone", "show"]

@@ -6,11 +6,11 @@ import json
 from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from konductor_core.flows.conflicts import Newest
-from konductor_core.flows.latches import NO_POD
-from konductor_core.flows.objects import absent
-from konductor_core.flows.steps import Call, Flow
-from konductor_core.flows.unreadable import reads
+from konductor_core.flows.acquisition.conflicts import Newest
+from konductor_core.flows.opening.latches import NO_POD
+from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.steps import Call, Flow
+from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.models import (
     SPECS,
     STATUSES,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.flows.objects import absent
-from konductor_core.flows.steps import CONFIGURED, Call, Flow
-from konductor_core.flows.unreadable import reads
+from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.steps import CONFIGURED, Call, Flow
+from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.models.pauses import Pause
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code

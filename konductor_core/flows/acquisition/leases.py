@@ -7,9 +7,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows.objects import absent
-from konductor_core.flows.permits import reliable_until, renew
-from konductor_core.flows.steps import Call, Clock, Flow, Pause, Receive
+from konductor_core.flows.acquisition.permits import reliable_until, renew
+from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.steps import Call, Clock, Flow, Pause, Receive
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.clock import LOOK
@@ -17,7 +17,7 @@ from konductor_core.values.durations import CLAIM_WINDOW
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
-    from konductor_core.flows.permits import Hold
+    from konductor_core.flows.acquisition.permits import Hold
     from konductor_core.storage.keys import ObjectKeys
 
 __all__ = [

@@ -7,8 +7,8 @@ import random
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import Unavailable, WaitTimeout
-from konductor_core.flows.objects import absent
-from konductor_core.flows.steps import Clock, Flow, Pause, Progress, Report, Warn
+from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.steps import Clock, Flow, Pause, Progress, Report, Warn
 from konductor_core.values import durations
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from konductor_core.errors import (
     Superseded,
     WouldBlock,
 )
-from konductor_core.flows.objects import absent
+from konductor_core.flows.protocol.objects import absent
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.guests import guest_of, not_shared
@@ -23,7 +23,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.members import MEMBERS_LIMIT
 
 if TYPE_CHECKING:
-    from konductor_core.flows.requests import AcquireRequest, Reply
+    from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
 
 __all__ = ["WAIT_HINT", "refusal", "superseded"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.flows.steps import Command, Flow
+from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import WAITER_TTL
 

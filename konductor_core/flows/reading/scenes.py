@@ -7,12 +7,12 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadable
-from konductor_core.flows.guests import hosts
-from konductor_core.flows.objects import events, list_objects
-from konductor_core.flows.obstacles import Obstacle, parse
-from konductor_core.flows.pod_notes import unknown_among
-from konductor_core.flows.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.maintenance.guests import hosts
+from konductor_core.flows.maintenance.pod_notes import unknown_among
+from konductor_core.flows.protocol.objects import events, list_objects
+from konductor_core.flows.protocol.steps import Call, Flow
+from konductor_core.flows.reading.obstacles import Obstacle, parse
+from konductor_core.flows.reading.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
 from konductor_core.gates.evaluate import references
 from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.storage import keys as layout

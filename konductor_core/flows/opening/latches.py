@@ -11,9 +11,9 @@ from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, NamedTuple, TypeVar
 
 from konductor_core.errors import Failed, KeyNeeded, Replaced, Unavailable
-from konductor_core.flows.objects import absent
-from konductor_core.flows.steps import RESUBSCRIBED, Answer, Call, Clock, Flow, Listen, Subscribe, Undo
-from konductor_core.flows.waiting import CLEANUP_TIMEOUT, WaitDeadline
+from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Call, Clock, Flow, Listen, Subscribe, Undo
+from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT, WaitDeadline
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import HEARTBEAT, MINUTE, about

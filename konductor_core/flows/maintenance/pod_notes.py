@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import Unavailable
-from konductor_core.flows.installation import read_mark
-from konductor_core.flows.steps import Command, Flow
+from konductor_core.flows.maintenance.installation import read_mark
+from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import DAY
 

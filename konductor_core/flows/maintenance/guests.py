@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import NotShared, Unavailable
-from konductor_core.flows.steps import Clock, Command, Flow, Pause
-from konductor_core.flows.waiting import WaitDeadline
+from konductor_core.flows.protocol.steps import Clock, Command, Flow, Pause
+from konductor_core.flows.protocol.waiting import WaitDeadline
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import MINUTE, SECOND
 from konductor_core.values.guests import listed

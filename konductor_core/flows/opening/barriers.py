@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core.errors import BarrierFailed, WaitTimeout
-from konductor_core.flows.latches import Wait, call_when_created, check_replicas, reopening, since
-from konductor_core.flows.steps import REPORTED, Call, Command, Flow, Undo
-from konductor_core.flows.waiting import CLEANUP_TIMEOUT
+from konductor_core.flows.opening.latches import Wait, call_when_created, check_replicas, reopening, since
+from konductor_core.flows.protocol.steps import REPORTED, Call, Command, Flow, Undo
+from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.participants import Participant
@@ -16,7 +16,7 @@ from konductor_core.values.process import new_request_id
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.flows.latches import LatchState
+    from konductor_core.flows.opening.latches import LatchState
     from konductor_core.storage.keys import ObjectKeys
 __all__ = ["Arrived", "Opened", "arrive", "arrive_again", "arrive_and_wait", "wait", "withdraw"]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
-from konductor_core.flows.objects import arguments, compact, finish
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.protocol.objects import arguments, compact, finish
+from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 

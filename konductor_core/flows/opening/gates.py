@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core import flows
 from konductor_core.errors import GateFailed, InvalidInput, KonductorError, Unavailable
-from konductor_core.flows import objects
-from konductor_core.flows.latches import Wait, check_replicas, since
-from konductor_core.flows.steps import REPORTED, Call, Flow
+from konductor_core.flows.opening.latches import Wait, check_replicas, since
+from konductor_core.flows.protocol import objects
+from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
@@ -19,8 +19,8 @@ from konductor_core.values.process import new_request_id
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from konductor_core.flows.latches import LatchState
-    from konductor_core.flows.objects import Defined
+    from konductor_core.flows.opening.latches import LatchState
+    from konductor_core.flows.protocol.objects import Defined
     from konductor_core.gates.evaluate import Verdict
     from konductor_core.models import GateSpec, GateStatus
 __all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "targets", "wait"]

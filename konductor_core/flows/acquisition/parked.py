@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.flows.permits import AcquireRequest, Reply, refusal
-from konductor_core.flows.steps import Call, Flow
+from konductor_core.flows.acquisition.permits import AcquireRequest, Reply, refusal
+from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code

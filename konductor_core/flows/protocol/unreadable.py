@@ -6,13 +6,13 @@ from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeVar
 
 from konductor_core.errors import Unreadable, quoted
-from konductor_core.flows.steps import Answer
+from konductor_core.flows.protocol.steps import Answer
 from konductor_core.values.interruptions import reraise_interruption
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from konductor_core.flows.steps import Flow
+    from konductor_core.flows.protocol.steps import Flow
     from konductor_core.storage.keys import ObjectKeys
 
 __all__ = ["MISREAD", "reads", "refuse_misread"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput
-from konductor_core.flows.latches import call_when_created, check_replicas
-from konductor_core.flows.steps import REPORTED, Call, Flow
+from konductor_core.flows.opening.latches import call_when_created, check_replicas
+from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.names import check_text

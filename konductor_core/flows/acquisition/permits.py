@@ -20,10 +20,10 @@ from konductor_core.errors import (
     NotHolder,
     Unavailable,
 )
-from konductor_core.flows.objects import absent
-from konductor_core.flows.refusals import refusal
-from konductor_core.flows.requests import AcquireRequest, Reply
-from konductor_core.flows.steps import (
+from konductor_core.flows.acquisition.refusals import refusal
+from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
+from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
     NO_FAILOVER,
@@ -37,7 +37,7 @@ from konductor_core.flows.steps import (
     Send,
     Undo,
 )
-from konductor_core.flows.waiting import MIN_CALL_TIMEOUT, WaitDeadline
+from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT, WaitDeadline
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations

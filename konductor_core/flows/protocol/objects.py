@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, cast
 
 from konductor_core import models
 from konductor_core.errors import InvalidInput, NotFound, Owned
-from konductor_core.flows.steps import Answer, Call, Command, Flow
-from konductor_core.flows.unreadable import reads
+from konductor_core.flows.protocol.steps import Answer, Call, Command, Flow
+from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys

@@ -7,8 +7,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput, NotFound, WaitTimeout
-from konductor_core.flows.steps import REPORTED, Call
-from konductor_core.flows.waiting import CLEANUP_TIMEOUT
+from konductor_core.flows.protocol.steps import REPORTED, Call
+from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage import keys
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.values.identity import Kind

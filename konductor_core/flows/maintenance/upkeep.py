@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.flows import barriers, waitgroups
-from konductor_core.flows.latches import waiter_name
-from konductor_core.flows.objects import compact
-from konductor_core.flows.steps import Call, Command, Flow
-from konductor_core.flows.unreadable import reads
+from konductor_core.flows.opening import barriers, waitgroups
+from konductor_core.flows.opening.latches import waiter_name
+from konductor_core.flows.protocol.objects import compact
+from konductor_core.flows.protocol.steps import Call, Command, Flow
+from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -19,8 +19,8 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from konductor_core.flows.barriers import Arrived
-    from konductor_core.flows.waitgroups import Counted
+    from konductor_core.flows.opening.barriers import Arrived
+    from konductor_core.flows.opening.waitgroups import Counted
     from konductor_core.models.failures import Failure
     from konductor_core.storage.keys import ObjectKeys
     from konductor_core.values.participants import Participant

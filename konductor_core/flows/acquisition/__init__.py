@@ -1,0 +1,1 @@
+"""Flows of the kinds that grant permits: acquire, renew, release and pause."""

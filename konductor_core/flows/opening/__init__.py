@@ -1,0 +1,1 @@
+"""Flows of the kinds that open: barriers, wait groups, gates and Once."""

@@ -1,0 +1,1 @@
+"""Flows that read objects and namespaces."""
