@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from koncli.app import App
-    from konductor_core.explain.causes import Cause
-    from konductor_core.explain.explanation import Explanation
-    from konductor_core.explain.overview import Overview, Stuck
+    from konductor_core.explain.live.causes import Cause
+    from konductor_core.explain.live.explanation import Explanation
+    from konductor_core.explain.live.overview import Overview, Stuck
 
 CAUSES_SHOWN = 5
 
@@ -30,7 +30,7 @@ class Subject(Checked):
 
     def complete(self, app: App, _incomplete: str) -> Iterable[str]:
         """Return the objects, pods and holders of the namespace."""
-        from konductor_core.explain.explanation import explainable
+        from konductor_core.explain.live.explanation import explainable
         from konductor_core.flows.reading.scenes import read_scene
 
         client = app.client()

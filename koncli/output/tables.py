@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.errors import one_line
-from konductor_core.explain.caps import cap_of
+from konductor_core.explain.live.caps import cap_of
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import about, rfc3339, to_text
 from konductor_core.values.identity import Kind

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from koncli.rerun.arrivals import JobArrivals
 from koncli.rerun.victims import failed_in_wait, was_superseded
 from konductor_core.errors import Denied
-from konductor_core.explain.graph import failures, unmet
+from konductor_core.explain.live.graph import failures, unmet
 from konductor_core.models import GateStatus
 from konductor_core.values.identity import ObjectRef
 from konductor_core.work.jobs import ranges_text

@@ -13,7 +13,7 @@ from koncli.rerun.jobs import PipelineJob, has_ended, time_of
 from koncli.rerun.plan import attempts
 from koncli.rerun.victims import History
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
-from konductor_core.explain.graph import failures
+from konductor_core.explain.live.graph import failures
 from konductor_core.flows.protocol.objects import events
 from konductor_core.flows.reading.scenes import LATEST_READ, read_scene
 from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_keys, read_waitgroup

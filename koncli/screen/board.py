@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.follow import AT_ONCE, Follower
 from konductor_core.errors import NotFound
-from konductor_core.explain.causes import Diagnosis
-from konductor_core.explain.graph import WaitGraph
+from konductor_core.explain.live.causes import Diagnosis
+from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.flows.reading.scenes import Scene, read_awaited, read_failed_waits, read_hosts
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.errors import Unavailable
-    from konductor_core.explain.causes import Cause
+    from konductor_core.explain.live.causes import Cause
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import Kind
 

@@ -10,7 +10,7 @@ from koncli.output.tables import detail_of
 from koncli.output.views import view_of
 from koncli.screen.layout import ALERT, DIM, HEADER, Column, Line, Section, Span
 from konductor_core.errors import one_line
-from konductor_core.explain.sentences import by_namespace
+from konductor_core.explain.live.sentences import by_namespace
 from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 

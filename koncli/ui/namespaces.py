@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.explain.sentences import counted
+from konductor_core.explain.live.sentences import counted
 
 if TYPE_CHECKING:
     from koncli.ui.feeds import Feeds

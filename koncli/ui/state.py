@@ -8,9 +8,9 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from koncli.ui.links import Linker
-from konductor_core.explain.causes import Cause, Diagnosis
-from konductor_core.explain.graph import WaitGraph
-from konductor_core.explain.history import history
+from konductor_core.explain.live.causes import Cause, Diagnosis
+from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.explain.past.history import history
 from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import PermitStatus
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from markupsafe import Markup
 
     from konductor_core.errors import Unreadable
-    from konductor_core.explain.history import History
+    from konductor_core.explain.past.history import History
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 

@@ -160,7 +160,7 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
         outcome = str(handle.force_release(who))
         app.report(ref, *release_shown(ref, holder=who, outcome=outcome))
         if lease and (deployment := deployment_of(lease.pod)):
-            from konductor_core.explain.sentences import of_guest
+            from konductor_core.explain.live.sentences import of_guest
 
             message(
                 f"deployment/{deployment}{of_guest(lease)} holds {ref.id} as long as it runs: "

@@ -9,7 +9,7 @@ from konductor_core.check.commands import PROGRAM
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
 from konductor_core.check.reach import cap, share
 from konductor_core.errors import did_you_mean
-from konductor_core.explain.sentences import counted, named
+from konductor_core.explain.live.sentences import counted, named
 from konductor_core.gates.evaluate import references
 from konductor_core.models import BarrierSpec, GateSpec
 from konductor_core.pods.annotations import Annotation

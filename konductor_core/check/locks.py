@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
 from konductor_core.check.holds import members_of_holds, orders_in_holds
 from konductor_core.check.reach import cap, capacity, largest, share
-from konductor_core.explain.sentences import named
+from konductor_core.explain.live.sentences import named
 from konductor_core.values.durations import to_text
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput
-from konductor_core.explain.sentences import counted, named
+from konductor_core.explain.live.sentences import counted, named
 from konductor_core.models import BarrierSpec, WaitGroupSpec
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.variables import Variables

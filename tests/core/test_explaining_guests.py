@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import NotFound
-from konductor_core.explain.graph import WaitGraph
-from konductor_core.explain.history import history
-from konductor_core.explain.overview import overview
+from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.explain.live.overview import overview
+from konductor_core.explain.past.history import history
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import NamespaceUse, SemaphoreSpec
@@ -20,7 +20,7 @@ from konductor_core.values.identity import Kind
 from tests.support.scenes import barrier, commands, lease, lines, permits, told, waiter
 
 if TYPE_CHECKING:
-    from konductor_core.explain.explanation import Explanation
+    from konductor_core.explain.live.explanation import Explanation
 
 
 def shared(kind: Kind, name: str, holders: str, waiters: str = "", **more: Any) -> Any:

@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from konductor_core.explain.activities import ACTS
-from konductor_core.explain.decisive import decisive
-from konductor_core.explain.graph import WaitGraph
-from konductor_core.explain.history import History, history
-from konductor_core.explain.load import load
-from konductor_core.explain.runs import Run, runs
+from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.explain.past.activities import ACTS
+from konductor_core.explain.past.decisive import decisive
+from konductor_core.explain.past.history import History, history
+from konductor_core.explain.past.load import load
+from konductor_core.explain.past.runs import Run, runs
 from konductor_core.flows.reading.scenes import Scene
 from konductor_core.models import Event, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from konductor_core.controller.objects.projection import project
-from konductor_core.explain.explanation import explain
-from konductor_core.explain.overview import overview
+from konductor_core.explain.live.explanation import explain
+from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
 from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import BarrierSpec, Failure, MutexSpec, Pause, SemaphoreSpec

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from konductor_core.explain.overview import Overview, overview
+from konductor_core.explain.live.overview import Overview, overview
 from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef

@@ -111,7 +111,7 @@ def test_patience_is_the_former_name_of_exist_timeout(any_server, kind, verb, is
 
 
 def test_ring_text_is_the_former_name_of_deadlock_text(any_server, monkeypatch):
-    monkeypatch.setattr("konductor_core.explain.explanation.Explanation.deadlock_text", "a waits for b")
+    monkeypatch.setattr("konductor_core.explain.live.explanation.Explanation.deadlock_text", "a waits for b")
     with Konductor(any_server.url) as k:
         k.mutex("m").define()
         with pytest.warns(DeprecationWarning, match="use deadlock_text"):

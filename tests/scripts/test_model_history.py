@@ -8,8 +8,8 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import rule
 
-from konductor_core.explain.graph import WaitGraph
-from konductor_core.explain.load import load
+from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.explain.past.load import load
 from konductor_core.flows.reading.scenes import read_scene
 from tests.scripts.bench import NAMESPACE
 from tests.scripts.machine import profile, try_out

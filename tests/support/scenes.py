@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, cast
 
-from konductor_core.explain.explanation import Explanation, explain
+from konductor_core.explain.live.explanation import Explanation, explain
 from konductor_core.flows.reading.scenes import Awaited, Scene
 from konductor_core.models import (
     SPECS,

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
-    from konductor_core.explain.overview import Overview
+    from konductor_core.explain.live.overview import Overview
 
 AFTER_S: Final = 15.0
 """Seconds without a change or a line of output after which a run is examined."""

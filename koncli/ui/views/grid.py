@@ -6,8 +6,8 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.ui.views.shares import share_of
-from konductor_core.explain.graph import failures
-from konductor_core.explain.sentences import named
+from konductor_core.explain.live.graph import failures
+from konductor_core.explain.live.sentences import named
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import NotFound
-from konductor_core.explain.deeds import deed
-from konductor_core.explain.explanation import explain_in
-from konductor_core.explain.sentences import amount, reason, taking_part
+from konductor_core.explain.live.explanation import explain_in
+from konductor_core.explain.live.sentences import amount, reason, taking_part
+from konductor_core.explain.past.deeds import deed
 
 if TYPE_CHECKING:
     from koncli.ui.state import State

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.ui.views.timeline import WIDTH, Scale
-from konductor_core.explain.load import load
-from konductor_core.explain.sentences import counted
+from konductor_core.explain.live.sentences import counted
+from konductor_core.explain.past.load import load
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.models import Event, SemaphoreStatus
 
 __all__ = ["Chart", "chart"]

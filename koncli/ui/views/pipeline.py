@@ -10,9 +10,9 @@ from koncli.ui.uses import Use
 from koncli.ui.views import timeline
 from koncli.ui.views.graph import draw
 from koncli.ui.views.shares import share_of
-from konductor_core.explain.graph import failures, unmet
-from konductor_core.explain.runs import PAUSE
-from konductor_core.explain.sentences import counted
+from konductor_core.explain.live.graph import failures, unmet
+from konductor_core.explain.live.sentences import counted
+from konductor_core.explain.past.runs import PAUSE
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.values.pod_names import deployment_of, workloads_of
 
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
     from koncli.ui.state import State
     from koncli.ui.uses import How
-    from konductor_core.explain.activities import Activity
-    from konductor_core.explain.runs import Run
+    from konductor_core.explain.past.activities import Activity
+    from konductor_core.explain.past.runs import Run
 
     States = dict[str, tuple[str, str]]
     """The state of each job and object, and its tone."""

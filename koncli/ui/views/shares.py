@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple, cast
 
-from konductor_core.explain.sentences import counted
+from konductor_core.explain.live.sentences import counted
 from konductor_core.models import (
     BarrierStatus,
     GateStatus,

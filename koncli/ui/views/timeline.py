@@ -6,18 +6,18 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import urlencode
 
-from konductor_core.explain.decisive import decisive
-from konductor_core.explain.deeds import deed
-from konductor_core.explain.runs import runs
+from konductor_core.explain.past.decisive import decisive
+from konductor_core.explain.past.deeds import deed
+from konductor_core.explain.past.runs import runs
 from konductor_core.values.durations import DAY, SECOND, about, date_time, rfc3339
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from koncli.ui.state import State
-    from konductor_core.explain.activities import Activity
-    from konductor_core.explain.graph import WaitGraph
-    from konductor_core.explain.runs import Run
+    from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.past.activities import Activity
+    from konductor_core.explain.past.runs import Run
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["FAILURES", "WIDTH", "Scale", "view"]

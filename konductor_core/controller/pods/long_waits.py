@@ -12,9 +12,9 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import Unavailable
-from konductor_core.explain import sentences
-from konductor_core.explain.causes import Diagnosis
-from konductor_core.explain.graph import WaitGraph
+from konductor_core.explain.live import sentences
+from konductor_core.explain.live.causes import Diagnosis
+from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.flows.reading.scenes import Scene, read_awaited, read_scene, read_with_hosts
 from konductor_core.pods.annotations import ACQUIRES, ENABLED_LABEL, WAITS
 from konductor_core.values.durations import HOUR, SECOND
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.faults import Faults
     from konductor_core.controller.observability.stalls import Stalls
     from konductor_core.controller.watches.view import Pod, View
-    from konductor_core.explain.causes import Cause
-    from konductor_core.explain.graph import Wait
+    from konductor_core.explain.live.causes import Cause
+    from konductor_core.explain.live.graph import Wait
 
 __all__ = ["LongWaits"]
 

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers.clients import RedisClient
     from konductor_core.drivers.credentials import CredentialProvider
-    from konductor_core.explain.explanation import Explanation
-    from konductor_core.explain.overview import Overview
+    from konductor_core.explain.live.explanation import Explanation
+    from konductor_core.explain.live.overview import Overview
     from konductor_core.flows.protocol.steps import Notify
     from konductor_core.handles._sync.base import Handle
     from konductor_core.handles._sync.latches import Barrier, Gate, WaitGroup
@@ -212,7 +212,7 @@ class Konductor:
         `NotFound` for a name under which nothing is held, awaited or has arrived. Also looks in the namespaces that
         are shared with this one.
         """
-        from konductor_core.explain.explanation import explain
+        from konductor_core.explain.live.explanation import explain
 
         return explain(self.driver.run(flows.scenes.read_with_hosts(self.namespace, what)), what)
 
@@ -221,7 +221,7 @@ class Konductor:
 
         The result's `to_dict()` is the JSON of `koncli explain` without an argument. Reads as much as `explain` does.
         """
-        from konductor_core.explain.overview import overview
+        from konductor_core.explain.live.overview import overview
 
         return overview(self.driver.run(flows.scenes.read_with_hosts(self.namespace)))
 

@@ -19,7 +19,7 @@ from konductor_core.flows.reading import scenes
 from tests.support.servers import until
 
 if TYPE_CHECKING:
-    from konductor_core.explain.explanation import Explanation
+    from konductor_core.explain.live.explanation import Explanation
     from tests.cli.running import Cli
 
 PARTNER = """

@@ -10,7 +10,7 @@ import pytest
 
 from konductor_core import Konductor
 from konductor_core.controller.watches.view import Pod
-from konductor_core.explain.overview import overview
+from konductor_core.explain.live.overview import overview
 from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.flows.maintenance import pod_notes, presence
 from konductor_core.flows.reading.scenes import read_scene

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from konductor_core.explain import graph
-from konductor_core.explain.sentences import named
+from konductor_core.explain.live import graph
+from konductor_core.explain.live.sentences import named
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store

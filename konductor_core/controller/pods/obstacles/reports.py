@@ -11,9 +11,9 @@ from konductor_core.controller.pods.obstacles.stranded_pods import StrandedPods
 from konductor_core.controller.pods.obstacles.stuck_pods import StuckPods
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
-from konductor_core.explain.deadlock import quota_deadlocks
-from konductor_core.explain.graph import WaitGraph
-from konductor_core.explain.sentences import deadlocked
+from konductor_core.explain.live.deadlock import quota_deadlocks
+from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.explain.live.sentences import deadlocked
 from konductor_core.flows.reading import obstacles
 from konductor_core.flows.reading.scenes import read_scene
 from konductor_core.kube_client import ApiUnavailable

@@ -6,12 +6,12 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from konductor_core.explain.activities import Replay
+from konductor_core.explain.past.activities import Replay
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.models import Event
     from konductor_core.values.identity import ObjectRef
 

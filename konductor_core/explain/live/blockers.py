@@ -10,8 +10,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from konductor_core.errors import InvalidInput
-from konductor_core.explain.deadlock import PENDING_STATES, Deadlock, Step, find_deadlocks
-from konductor_core.explain.graph import Held, Wait, aliases, failures, is_paused, outstanding, terms, unmet
+from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, find_deadlocks
+from konductor_core.explain.live.graph import Held, Wait, aliases, failures, is_paused, outstanding, terms, unmet
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind, ObjectRef
@@ -19,7 +19,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.models import Failure, Status
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.sentences import standing
+from konductor_core.explain.live.sentences import standing
 from konductor_core.values.durations import about
 
 if TYPE_CHECKING:
-    from konductor_core.explain.activities import Activity
-    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.past.activities import Activity
 
 __all__ = ["deed"]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.explain import sentences
-from konductor_core.explain.graph import Absent, aliases, outstanding, terms, unmet
+from konductor_core.explain.live import sentences
+from konductor_core.explain.live.graph import Absent, aliases, outstanding, terms, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model, count, moment, text
 from konductor_core.models.gate import GateStatus
@@ -17,7 +17,7 @@ from konductor_core.values.pod_names import workload_of
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from konductor_core.explain.graph import Held, Wait, WaitGraph
+    from konductor_core.explain.live.graph import Held, Wait, WaitGraph
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
-from konductor_core.explain.caps import cap_of
-from konductor_core.explain.graph import is_lock, terms, unmet
+from konductor_core.explain.live.caps import cap_of
+from konductor_core.explain.live.graph import is_lock, terms, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import GateStatus
@@ -19,8 +19,8 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.explain.deadlock import Deadlock, Step
-    from konductor_core.explain.graph import Held, Part, Wait, WaitGraph
+    from konductor_core.explain.live.deadlock import Deadlock, Step
+    from konductor_core.explain.live.graph import Held, Part, Wait, WaitGraph
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.models import Holder, Status
     from konductor_core.values.identity import ObjectRef

@@ -12,7 +12,7 @@ from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.history import BY_JOB
+from konductor_core.explain.past.history import BY_JOB
 from konductor_core.values.durations import MINUTE, date_time
 from konductor_core.values.identity import Kind
 from konductor_core.values.pod_names import deployment_of, workload_of
@@ -20,8 +20,8 @@ from konductor_core.values.pod_names import deployment_of, workload_of
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from konductor_core.explain.activities import Activity
-    from konductor_core.explain.history import History
+    from konductor_core.explain.past.activities import Activity
+    from konductor_core.explain.past.history import History
 
 __all__ = ["PAUSE", "Run", "end_of", "of_jobs", "runs"]
 

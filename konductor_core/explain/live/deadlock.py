@@ -16,7 +16,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal
 
-from konductor_core.explain.graph import Absent, Wait, aliases, terms, unmet
+from konductor_core.explain.live.graph import Absent, Wait, aliases, terms, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
@@ -26,7 +26,7 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from konductor_core.explain.graph import Held, WaitGraph
+    from konductor_core.explain.live.graph import Held, WaitGraph
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from konductor_core.explain.causes import Cause, Diagnosis
-from konductor_core.explain.deadlock import find_deadlocks
-from konductor_core.explain.graph import WaitGraph, failures, has_failed, is_paused, resumes_by_itself
-from konductor_core.explain.sentences import by_namespace, deadlocked, elsewhere, named, standing
+from konductor_core.explain.live.causes import Cause, Diagnosis
+from konductor_core.explain.live.deadlock import find_deadlocks
+from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused, resumes_by_itself
+from konductor_core.explain.live.sentences import by_namespace, deadlocked, elsewhere, named, standing
 from konductor_core.models.base import Model, count, flag, items, moment, text
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import NamespaceUse, PermitStatus

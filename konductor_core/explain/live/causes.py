@@ -11,11 +11,11 @@ from itertools import groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, get_args
 
-from konductor_core.explain import sentences
-from konductor_core.explain.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
-from konductor_core.explain.deadlock import Deadlock
-from konductor_core.explain.graph import Held, Wait, resumes_by_itself
-from konductor_core.explain.remedies import Remedy, recovery, remedies_of
+from konductor_core.explain.live import sentences
+from konductor_core.explain.live.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
+from konductor_core.explain.live.deadlock import Deadlock
+from konductor_core.explain.live.graph import Held, Wait, resumes_by_itself
+from konductor_core.explain.live.remedies import Remedy, recovery, remedies_of
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.models.base import Model, count, flag, internal, items, moment
 from konductor_core.models.base import text as text_shape
@@ -26,8 +26,8 @@ from konductor_core.values.pod_names import workload_of, workloads_of
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from konductor_core.explain.blockers import Node
-    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.explain.live.blockers import Node
+    from konductor_core.explain.live.graph import WaitGraph
 
 __all__ = ["Cause", "Diagnosis", "Victim"]
 

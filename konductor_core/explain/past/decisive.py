@@ -6,9 +6,9 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.deeds import deed
-from konductor_core.explain.graph import Absent
-from konductor_core.explain.runs import end_of, of_jobs
+from konductor_core.explain.live.graph import Absent
+from konductor_core.explain.past.deeds import deed
+from konductor_core.explain.past.runs import end_of, of_jobs
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.values.identity import Kind
@@ -17,10 +17,10 @@ from konductor_core.values.pod_names import workload_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from konductor_core.explain.activities import Activity
-    from konductor_core.explain.graph import WaitGraph
-    from konductor_core.explain.history import History
-    from konductor_core.explain.runs import Run
+    from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.past.activities import Activity
+    from konductor_core.explain.past.history import History
+    from konductor_core.explain.past.runs import Run
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Link", "decisive"]

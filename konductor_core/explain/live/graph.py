@@ -6,7 +6,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, cast
 
-from konductor_core.explain.caps import Cap, cap_of
+from konductor_core.explain.live.caps import Cap, cap_of
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure

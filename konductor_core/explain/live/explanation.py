@@ -9,22 +9,22 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.deprecated import warn_renamed
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
-from konductor_core.explain.blockers import Closed, FailedWork
-from konductor_core.explain.caps import cap_of
-from konductor_core.explain.causes import Cause, Diagnosis
-from konductor_core.explain.chain import Chain, Link
-from konductor_core.explain.deadlock import Deadlock, find_deadlock
-from konductor_core.explain.graph import WaitGraph, failures, has_failed, is_paused
-from konductor_core.explain.sentences import deadlocked, elsewhere, standing, taking_part
+from konductor_core.explain.live.blockers import Closed, FailedWork
+from konductor_core.explain.live.caps import cap_of
+from konductor_core.explain.live.causes import Cause, Diagnosis
+from konductor_core.explain.live.chain import Chain, Link
+from konductor_core.explain.live.deadlock import Deadlock, find_deadlock
+from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused
+from konductor_core.explain.live.sentences import deadlocked, elsewhere, standing, taking_part
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.pod_names import workloads_of
 
 if TYPE_CHECKING:
-    from konductor_core.explain.blockers import Node
-    from konductor_core.explain.graph import Wait
-    from konductor_core.explain.remedies import Remedy
+    from konductor_core.explain.live.blockers import Node
+    from konductor_core.explain.live.graph import Wait
+    from konductor_core.explain.live.remedies import Remedy
     from konductor_core.flows.reading.scenes import Scene
     from konductor_core.models import PermitStatus
 

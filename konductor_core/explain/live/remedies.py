@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
 from konductor_core.errors import did_you_mean
-from konductor_core.explain.graph import Absent, Wait, unmet
+from konductor_core.explain.live.graph import Absent, Wait, unmet
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
@@ -18,9 +18,9 @@ from konductor_core.values.pod_names import deployment_of, workloads_of
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from konductor_core.explain.blockers import FailedWork, Node, Root
-    from konductor_core.explain.deadlock import Deadlock
-    from konductor_core.explain.graph import Held, WaitGraph
+    from konductor_core.explain.live.blockers import FailedWork, Node, Root
+    from konductor_core.explain.live.deadlock import Deadlock
+    from konductor_core.explain.live.graph import Held, WaitGraph
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 

@@ -12,7 +12,7 @@ from konductor_core.values.identity import Kind
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.models import Event
     from konductor_core.values.identity import ObjectRef
 

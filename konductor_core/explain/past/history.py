@@ -12,13 +12,13 @@ from collections import defaultdict
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.activities import ARRIVALS, Activity, Replay
+from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
 from konductor_core.values.pod_names import workload_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from konductor_core.explain.graph import WaitGraph
+    from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.models import Event
     from konductor_core.values.identity import ObjectRef
 
