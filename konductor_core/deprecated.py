@@ -90,6 +90,8 @@ RENAMED: Final = {
     "controller.view": {"Key": "values.identity:ObjectRef"},
     "controller.watching": {"RULES": "controller.watches.access:RULES"},
     "durations": {"ARRIVE_PATIENCE": "values.durations:EXIST_TIMEOUT"},
+    "flows.permits": {"Hold": "flows.acquisition.permits:LeaseState"},
+    "flows.steps": {"Pause": "flows.protocol.steps:Sleep"},
     "handles.async_permits": {"AsyncAsking": "handles._async.permits:AsyncAcquireOptions"},
     "handles.permits": {"Asking": "handles._sync.permits:AcquireOptions"},
 }

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._async.driver import AsyncDriver
-    from konductor_core.flows.acquisition.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import LeaseState, Released
     from konductor_core.values.durations import Duration
 
 __all__ = [
@@ -104,7 +104,7 @@ class AsyncLease(Holding):
     def __init__(
         self,
         driver: AsyncDriver,
-        hold: Hold,
+        hold: LeaseState,
         *,
         renewing: bool = False,
         at_once: bool = False,

@@ -16,7 +16,7 @@ from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from konductor_core.flows.acquisition.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import LeaseState, Released
     from konductor_core.values.durations import Duration
 
 __all__ = ["Holding", "Holdings", "Limited"]
@@ -38,7 +38,7 @@ class Holding:
 
     limit = inf
     _driver: Any
-    _hold: Hold
+    _hold: LeaseState
     _early = 0.0
     _renewing = False
     _is_given_up = False
@@ -162,7 +162,7 @@ class Holding:
         return _copy, (type(self), self._driver, hold, boot_id())
 
 
-def _copy(lease: Callable[[Any, Hold], Holding], driver: Any, hold: Hold, boot: str) -> Holding:  # noqa: ANN401
+def _copy(lease: Callable[[Any, LeaseState], Holding], driver: Any, hold: LeaseState, boot: str) -> Holding:  # noqa: ANN401
     """Return a lease that can only be read. The boot clock of another machine says nothing about its deadline."""
     if hold.ttl_ms and boot != boot_id():
         hold.deadline = -inf

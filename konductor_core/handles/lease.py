@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._sync.driver import Driver
-    from konductor_core.flows.acquisition.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import LeaseState, Released
     from konductor_core.values.durations import Duration
 
 __all__ = [
@@ -88,7 +88,7 @@ class Lease(Holding):
     def __init__(
         self,
         driver: Driver,
-        hold: Hold,
+        hold: LeaseState,
         *,
         renewing: bool = False,
         at_once: bool = False,

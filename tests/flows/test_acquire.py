@@ -17,9 +17,9 @@ from konductor_core.errors import (
     WaitTimeout,
     WouldBlock,
 )
-from konductor_core.flows.acquisition.permits import RENEW, AcquireRequest, Hold, acquire
+from konductor_core.flows.acquisition.permits import RENEW, AcquireRequest, LeaseState, acquire
 from konductor_core.flows.acquisition.requests import ACQUIRE
-from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Block, Call, Pause, Receive, Send
+from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Block, Call, Receive, Send, Sleep
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -135,7 +135,7 @@ def test_a_lease_without_an_end_has_no_deadline() -> None:
 def test_each_of_several_leases_has_its_own_deadline() -> None:
     stage = Stage(acquire(a_request(names=("x", "y", "z")), 0), now=0.0)
     stage.reply("granted", -1, "semaphore/x", 1, 0, 1, 1, "7", 30_000, "8", 10_000, "9", -1)
-    holds: list[Hold] = stage.result
+    holds: list[LeaseState] = stage.result
     assert [(hold.token, hold.ttl_ms) for hold in holds] == [(7, 30_000), (8, 10_000), (9, 0)]
     assert [hold.deadline for hold in holds] == [nearly(30), nearly(10), float("inf")]
 
@@ -399,7 +399,7 @@ def test_a_refused_try_has_a_remedy_for_callers_of_the_library() -> None:
 def test_a_second_waiter_of_a_holder_pauses_for_the_probe_and_learns_of_the_first() -> None:
     stage = Stage(acquire(a_request(), None))
     queued(stage, code="probing", look=1_000)
-    assert stage.at(Pause).seconds == pytest.approx(1)
+    assert stage.at(Sleep).seconds == pytest.approx(1)
     stage.answer(False, after=1)  # noqa: FBT003 - it was not stopped
     queued(stage, code="duplicate")
     assert isinstance(stage.error, AlreadyWaiting)
@@ -413,7 +413,7 @@ def test_an_outage_is_retried_with_backoff() -> None:
     pauses = []
     for _ in range(10):
         stage.fail(AWAY)
-        pauses.append(stage.at(Pause).seconds)
+        pauses.append(stage.at(Sleep).seconds)
         stage.answer(False, after=pauses[-1])  # noqa: FBT003
     assert pauses[0] <= 0.05
     assert 1.0 <= pauses[-1] <= 2.0
@@ -425,7 +425,7 @@ def test_an_outage_is_retried_with_backoff() -> None:
 def test_at_the_deadline_an_outage_raises_its_own_error() -> None:
     stage = Stage(acquire(a_request(), 3 * SECOND))
     stage.fail(AWAY, after=2)
-    assert stage.at(Pause).seconds <= 1
+    assert stage.at(Sleep).seconds <= 1
     stage.answer(False, after=1)  # noqa: FBT003
     stage.fail(AWAY)
     cancelled(stage, "cancelled")
@@ -444,7 +444,7 @@ def test_a_refused_password_is_retried_after_a_successful_call() -> None:
     forgotten = Unavailable("Redis at x refused the user name or password", forgotten=True)
     stage = waiting()
     stage.fail(forgotten)
-    stage.at(Pause)
+    stage.at(Sleep)
     stage = Stage(acquire(a_request(), None))
     stage.fail(forgotten)
     cancelled(stage, "cancelled")
@@ -454,7 +454,7 @@ def test_a_refused_password_is_retried_after_a_successful_call() -> None:
 def test_after_an_outage_while_blocked_the_waiter_backs_off_before_it_asks() -> None:
     stage = waiting()
     stage.fail(AWAY)
-    stage.at(Pause)
+    stage.at(Sleep)
     stage.answer(False, after=0.05)  # noqa: FBT003
     stage.at(Call)
 

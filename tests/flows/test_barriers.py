@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.errors import BarrierFailed, NotFound, Replaced, Unavailable, WaitTimeout
 from konductor_core.flows.opening.barriers import arrive, arrive_and_wait, wait
-from konductor_core.flows.protocol.steps import REPORTED, RESUBSCRIBED, Call, Listen, Pause, Subscribe
+from konductor_core.flows.protocol.steps import REPORTED, RESUBSCRIBED, Call, Listen, Sleep, Subscribe
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -139,7 +139,7 @@ def test_after_a_reconnect_the_waiter_asks_immediately() -> None:
 def test_after_a_lost_subscription_the_waiter_subscribes_again_and_then_asks() -> None:
     stage = listening()
     stage.fail(AWAY)
-    stage.answer(False, after=stage.at(Pause).seconds)  # noqa: FBT003
+    stage.answer(False, after=stage.at(Sleep).seconds)  # noqa: FBT003
     looked(stage)
     stage.at(Subscribe)
     stage.answer()
@@ -355,7 +355,7 @@ def test_an_arrival_that_waits_for_its_barrier_retries_during_an_outage() -> Non
     stage = Stage(arrive(KEYS, "a", 60 * SECOND))
     arrived(stage, "absent")
     stage.fail(AWAY)
-    stage.answer(False, after=stage.at(Pause).seconds)  # noqa: FBT003
+    stage.answer(False, after=stage.at(Sleep).seconds)  # noqa: FBT003
     stage.at(Subscribe)
     stage.answer()
     arrived(stage)

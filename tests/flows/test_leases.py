@@ -9,8 +9,8 @@ import pytest
 from konductor_core.errors import LeaseLost, NotFound, Unavailable
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.acquisition.leases import ENDED, GRACE, RETRY, Watchdog, expiry_reason, keep_renewed, prolong
-from konductor_core.flows.acquisition.permits import Hold, Released, renew
-from konductor_core.flows.protocol.steps import Answer, Call, Pause, Receive
+from konductor_core.flows.acquisition.permits import LeaseState, Released, renew
+from konductor_core.flows.protocol.steps import Answer, Call, Receive, Sleep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.flows.stage import Stage, nearly
@@ -19,16 +19,16 @@ KEYS = ObjectKeys("ns", Kind.SEMAPHORE, "x")
 AWAY = Unavailable("Redis at x cannot be reached", passing=True)
 
 
-def a_hold(ttl_ms: int = 30_000, now: float = 1000.0) -> Hold:
-    return Hold(KEYS, "a", 1, 7, ttl_ms, since=now)
+def a_hold(ttl_ms: int = 30_000, now: float = 1000.0) -> LeaseState:
+    return LeaseState(KEYS, "a", 1, 7, ttl_ms, since=now)
 
 
-def keeping(hold: Hold | None = None) -> Stage:
+def keeping(hold: LeaseState | None = None) -> Stage:
     return Stage(keep_renewed(hold or a_hold()))
 
 
 def pause(stage: Stage, *, late: float = 0.0, stop: bool = False) -> float:
-    seconds = stage.at(Pause).seconds
+    seconds = stage.at(Sleep).seconds
     stage.answer(stop, after=0.0 if stop else seconds + late)
     return seconds
 
@@ -45,7 +45,7 @@ def test_a_lease_is_renewed_at_a_third_of_its_ttl() -> None:
         renewed(stage)
 
 
-def a_claim() -> Hold:
+def a_claim() -> LeaseState:
     """Return the hold of a grant to a waiter, whose confirmation was sent and whose claim window ends in 5 s."""
     hold = a_hold()
     hold.deadline, hold.confirmation = 1005.0, ["sent"]

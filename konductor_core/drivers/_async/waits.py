@@ -17,7 +17,7 @@ from konductor_core.drivers.failures import is_demoted, is_full, is_moving
 from konductor_core.drivers.tasks.connection import AsyncConnection
 from konductor_core.drivers.tasks.runtime import AsyncFlag
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, Borrowed
-from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Receive, Send, Sleep, Subscribe
 from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
@@ -56,7 +56,7 @@ class AsyncSession:
 
     async def perform(self, step: Step) -> Any:  # noqa: ANN401 - each step has its own result
         """Perform a step that waits. Raises `RedisError`."""
-        if isinstance(step, Pause):
+        if isinstance(step, Sleep):
             return await self._pause(step.seconds)
         if isinstance(step, Send):
             return await self._send(step.call)

@@ -18,7 +18,7 @@ from konductor_core.drivers.failures import is_demoted, is_full, is_moving
 from konductor_core.drivers.threads.connection import Connection
 from konductor_core.drivers.threads.runtime import Flag
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, Borrowed
-from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Pause, Receive, Send, Subscribe
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Receive, Send, Sleep, Subscribe
 from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
@@ -57,7 +57,7 @@ class Session:
 
     def perform(self, step: Step) -> Any:  # noqa: ANN401 - each step has its own result
         """Perform a step that waits. Raises `RedisError`."""
-        if isinstance(step, Pause):
+        if isinstance(step, Sleep):
             return self._pause(step.seconds)
         if isinstance(step, Send):
             return self._send(step.call)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.errors import KonductorError, Unavailable
-from konductor_core.flows.protocol.steps import Clock, Command, Flow, Pause
+from konductor_core.flows.protocol.steps import Clock, Command, Flow, Sleep
 from konductor_core.values.durations import HEARTBEAT
 
 if TYPE_CHECKING:
-    from konductor_core.flows.acquisition.permits import Hold
+    from konductor_core.flows.acquisition.permits import LeaseState
 
 __all__ = ["Newest", "await_winner"]
 
@@ -35,10 +35,10 @@ class Newest(NamedTuple):
         return cls(int(time), *rest) if len(rest) == 3 and time.isdecimal() and len(time) < 15 else cls()
 
 
-def await_winner(hold: Hold) -> Flow[str]:
+def await_winner(hold: LeaseState) -> Flow[str]:
     """Return the holder that has asked a lease to stop. Return an empty text when told to stop, or after its end."""
     pause = 0.0
-    while not (yield Pause(pause)) and not hold.reason and not hold.has_expired((yield Clock())):
+    while not (yield Sleep(pause)) and not hold.reason and not hold.has_expired((yield Clock())):
         try:
             on_conflict, latest = yield Command(("HMGET", hold.keys.meta, "conflict", "latest"))
         except KonductorError as error:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition.permits import reliable_until, renew
 from konductor_core.flows.protocol.objects import absent
-from konductor_core.flows.protocol.steps import Call, Clock, Flow, Pause, Receive
+from konductor_core.flows.protocol.steps import Call, Clock, Flow, Receive, Sleep
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.clock import LOOK
@@ -17,7 +17,7 @@ from konductor_core.values.durations import CLAIM_WINDOW
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
-    from konductor_core.flows.acquisition.permits import Hold
+    from konductor_core.flows.acquisition.permits import LeaseState
     from konductor_core.storage.keys import ObjectKeys
 
 __all__ = [
@@ -48,7 +48,7 @@ GRACE: Final = 0.25
 """A watchdog that is `STALL` seconds late gives an unanswered renewal `GRACE` seconds. Its reply may only be unread."""
 
 
-def prolong(hold: Hold, ttl_ms: int | None = None) -> Flow[None]:
+def prolong(hold: LeaseState, ttl_ms: int | None = None) -> Flow[None]:
     """Renew a hold in place. A TTL replaces its own. Raises what `renew` raises.
 
     A call that times out may still reach Redis. So the earlier of the two deadlines counts until the reply is here.
@@ -65,7 +65,7 @@ def prolong(hold: Hold, ttl_ms: int | None = None) -> Flow[None]:
     hold.deadline, hold.ttl_ms = renewed.deadline, renewed.ttl_ms
 
 
-def _renewal(hold: Hold, now: float, seconds: float, sent: object = None) -> Flow[Hold]:
+def _renewal(hold: LeaseState, now: float, seconds: float, sent: object = None) -> Flow[LeaseState]:
     if not sent and now < hold.deadline:
         hold.pending_until = reliable_until(now, hold.ttl_ms)
     renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms, seconds, sent, member=hold.member)
@@ -78,14 +78,14 @@ def _try_timeout(ttl_ms: int) -> float:
     return max(SHORTEST_TRY, min(ttl_ms / 3000 if ttl_ms else math.inf, LONGEST_TRY))
 
 
-def first_renewal(hold: Hold) -> float:
+def first_renewal(hold: LeaseState) -> float:
     """Return when the first renewal of a lease is due, by the boot clock."""
     if hold.confirmation:
         return hold.deadline - CLAIM_WINDOW / 1000 + SHORTEST_TRY  # to read its reply
     return hold.deadline - hold.ttl_ms / 1500
 
 
-def keep_renewed(hold: Hold, *, at_once: bool = False, once: bool = False) -> Flow[str]:
+def keep_renewed(hold: LeaseState, *, at_once: bool = False, once: bool = False) -> Flow[str]:
     """Renew at a third of the TTL. Return an empty text when told to stop, or the reason why the lease was lost.
 
     With `at_once` the first renewal is now, for a lease that another process acquired. With `once` it only confirms a
@@ -96,7 +96,7 @@ def keep_renewed(hold: Hold, *, at_once: bool = False, once: bool = False) -> Fl
         return ""  # it is being released
     now = yield Clock()
     pause = 0.0 if at_once else _until_renewal(hold, now)
-    while sent or not (yield Pause(pause)):
+    while sent or not (yield Sleep(pause)):
         now = yield Clock()
         if not sent and hold.has_expired(now):
             return expiry_reason(hold)
@@ -117,11 +117,11 @@ def keep_renewed(hold: Hold, *, at_once: bool = False, once: bool = False) -> Fl
     return ""
 
 
-def _until_renewal(hold: Hold, now: float) -> float:
+def _until_renewal(hold: LeaseState, now: float) -> float:
     return max(0.0, hold.deadline - now - hold.ttl_ms / 1500)
 
 
-def expiry_reason(hold: Hold, early: float = 0.0) -> str:
+def expiry_reason(hold: LeaseState, early: float = 0.0) -> str:
     """Return why a lease counts as lost at its deadline, or `early` before that."""
     reason = "it could not be renewed in time" if early else "its TTL passed before it could be renewed"
     reason = "it could not be confirmed in time" if hold.is_claim else reason
@@ -136,7 +136,7 @@ class Watchdog:
 
     __slots__ = ("_due", "_early", "_grace_until", "_hold")
 
-    def __init__(self, hold: Hold, early: float = 0.0) -> None:
+    def __init__(self, hold: LeaseState, early: float = 0.0) -> None:
         self._hold, self._early = hold, early
         self._due, self._grace_until = math.inf, -math.inf
 

@@ -32,9 +32,9 @@ from konductor_core.flows.protocol.steps import (
     Call,
     Clock,
     Flow,
-    Pause,
     Receive,
     Send,
+    Sleep,
     Undo,
 )
 from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT, WaitDeadline
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AcquireRequest",
-    "Hold",
+    "LeaseState",
     "Released",
     "Reply",
     "acquire",
@@ -102,7 +102,7 @@ def reliable_until(since: float, left_ms: int) -> float:
     return since + (left_ms - spare_ms) / 1000
 
 
-class Hold:
+class LeaseState:
     """The lease of one object, as its holder knows it.
 
     `ttl_ms` is 0 without an end. `is_start` is true for a request that counts as a start: it needs no renewal and no
@@ -157,7 +157,7 @@ class Hold:
             )
 
 
-def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool = False) -> Flow[list[Hold]]:
+def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool = False) -> Flow[list[LeaseState]]:
     """Acquire the permits, and return a hold of each object. Waits without end for a timeout of None, tries once for 0.
 
     Raises `WouldBlock` (a try, or a lease that cannot grow), `WaitTimeout`, `Impossible`, `NotFound` (a try or
@@ -168,7 +168,7 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
     yield Undo(request.undo)
     began = request.began or (yield Clock())
     seconds = max(MIN_CALL_TIMEOUT, timeout_ms / 1000) if timeout_ms else NO_FAILOVER if timeout_ms == 0 else math.inf
-    result: list[Hold] | Reply | Unavailable
+    result: list[LeaseState] | Reply | Unavailable
     try:
         answer = yield request.call(mode, seconds)
         if answer.reply[0] == Code.HELD:
@@ -182,7 +182,7 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
     return (yield from _wait(request, mode, result, WaitDeadline(request.what, timeout_ms, began)))
 
 
-def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[Hold] | Reply | Unavailable]:
+def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[LeaseState] | Reply | Unavailable]:
     """Send the request once. Return the holds if it was granted, else the reply or the error."""
     try:
         answer = yield request.call(mode, seconds)
@@ -199,7 +199,7 @@ def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) 
     return cast("Answer", (yield request.call(mode, seconds)))
 
 
-def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[Hold] | Reply:
+def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState] | Reply:
     """Return the holds if the request was granted, else the reply."""
     if answer.reply[0] == Code.GRANTED:
         holds = _holds(request, answer)
@@ -214,7 +214,7 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[Hold] | Re
     return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 13])._replace(sent=answer.sent)
 
 
-def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
+def _holds(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
     if answer.acks < answer.replicas:
         raise Unavailable(
             f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
@@ -223,7 +223,7 @@ def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
     end = 7 + 2 * len(request.objects)
     grants, sent, holder = iter(answer.reply[7:end]), answer.sent, request.holder
     holds = [
-        Hold(each, holder, permits, int(token), left_ms, since=sent)
+        LeaseState(each, holder, permits, int(token), left_ms, since=sent)
         for each, permits, token, left_ms in zip(request.objects, request.permits, grants, grants, strict=True)
     ]
     for hold in holds:
@@ -235,7 +235,9 @@ def _holds(request: AcquireRequest, answer: Answer) -> list[Hold]:
     return holds
 
 
-def _wait(request: AcquireRequest, mode: str, result: Reply | Unavailable, deadline: WaitDeadline) -> Flow[list[Hold]]:
+def _wait(
+    request: AcquireRequest, mode: str, result: Reply | Unavailable, deadline: WaitDeadline
+) -> Flow[list[LeaseState]]:
     """Wait until the request is granted. `result` is that of sending it the first time."""
     while True:
         if isinstance(result, Unavailable):
@@ -256,7 +258,7 @@ def _wait(request: AcquireRequest, mode: str, result: Reply | Unavailable, deadl
         result = held
 
 
-def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> Flow[Hold | None]:
+def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> Flow[LeaseState | None]:
     """Confirm a grant to a waiter by renewing it. Return its hold, or None if the request must be sent again.
 
     With `request.claims`, the hold is returned as soon as the renewal was sent. Until the reply has come it lasts for
@@ -275,7 +277,7 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     left = min(now, asked.sent + (granted_ms - int(asked.now_ms)) / 1000) + CLAIM - now
     if left < CLAIM / 2:
         return None  # this process was stopped for long
-    hold = Hold(request.objects[0], request.holder, request.permits[0], token, ttl_ms, since=now)
+    hold = LeaseState(request.objects[0], request.holder, request.permits[0], token, ttl_ms, since=now)
     hold.member = request.member
     renewal = yield Send(_renewal(hold.keys, hold.holder, token, ttl_ms, member=hold.member))
     if request.claims and renewal and ttl_ms:
@@ -298,7 +300,7 @@ def _queue(request: AcquireRequest, mode: str, reply: Reply, deadline: WaitDeadl
         raise refusal(request, reply)
     if reply.code == Code.PROBING:
         now = yield Clock()
-        yield Pause(min(reply.next_change_ms / 1000, deadline.left(now)))
+        yield Sleep(min(reply.next_change_ms / 1000, deadline.left(now)))
         return NO_MESSAGE
     request.is_waiting = reply.code == Code.QUEUED or (reply.code == Code.ABSENT and mode == "wait")
     if reply.code == Code.QUEUED:
@@ -369,7 +371,7 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
     sent: object = None,
     *,
     member: str | None = None,
-) -> Flow[Hold]:
+) -> Flow[LeaseState]:
     """Renew the lease for one member, or for all. A TTL of None keeps the one it had.
 
     With `sent`, the call was sent before.
@@ -381,7 +383,7 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
         raise absent(keys)
     if code != Code.RENEWED:
         raise LeaseLost(f"{keys.id} is not held by {holder}: it never was, has ended or was given to another")
-    hold = Hold(keys, holder, permits, int(current), left, since=answer.sent)
+    hold = LeaseState(keys, holder, permits, int(current), left, since=answer.sent)
     hold.member = member
     if slots:
         hold.slots = tuple(slots[0].split())
@@ -426,7 +428,7 @@ def release_call(
     return Call(RELEASE, keys.meta, (*arguments, member) if member else arguments, BEHIND_SENTINELS, seconds)
 
 
-def leave_call(hold: Hold, seconds: float, *, whole_client: bool) -> Call:
+def leave_call(hold: LeaseState, seconds: float, *, whole_client: bool) -> Call:
     """Return the call by which the member of a hold leaves its lease, or with `whole_client` all of its client."""
     arguments: tuple[str | int, ...] = (new_request_id(), hold.holder, hold.token, "released", "")
     if hold.member:
@@ -435,7 +437,7 @@ def leave_call(hold: Hold, seconds: float, *, whole_client: bool) -> Call:
     return Call(RELEASE, hold.keys.meta, arguments, BEHIND_SENTINELS, seconds)
 
 
-def release_others(hold: Hold, other: str, seconds: float) -> Flow[Released]:
+def release_others(hold: LeaseState, other: str, seconds: float) -> Flow[Released]:
     """Remove the clients that keep a released lease, as long as they give way. Return the outcome of the release.
 
     `other` is the client that the reply to the release has named.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import NotShared, Unavailable
-from konductor_core.flows.protocol.steps import Clock, Command, Flow, Pause
+from konductor_core.flows.protocol.steps import Clock, Command, Flow, Sleep
 from konductor_core.flows.protocol.waiting import WaitDeadline
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import MINUTE, SECOND
@@ -57,5 +57,5 @@ def await_access(guest: str, host: str) -> Flow[None]:
         if invited is None or guest in listed(invited):
             return
         yield from deadline.report(f"namespace {host} is not shared with {guest} yet")
-        yield Pause(RETRY)
+        yield Sleep(RETRY)
         now = yield Clock()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from konductor_core.flows.protocol.steps import Command, Flow, Pause
+from konductor_core.flows.protocol.steps import Command, Flow, Sleep
 from konductor_core.storage import keys as layout
 
 __all__ = ["LINGER", "is_gone", "leave", "linger", "lives_for", "note_gone", "show"]
@@ -39,7 +39,7 @@ def note_gone(namespace: str, uid: str) -> Flow[None]:
 
 def is_gone(namespace: str, uid: str) -> Flow[bool]:
     """Return whether the controller notes that a pod has ended for the API."""
-    yield Pause(NOTICE)
+    yield Sleep(NOTICE)
     return bool((yield Command(("GET", layout.gone(namespace, uid)))))
 
 

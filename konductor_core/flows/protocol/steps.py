@@ -24,11 +24,11 @@ __all__ = [
     "Flow",
     "Listen",
     "Notify",
-    "Pause",
     "Progress",
     "Receive",
     "Report",
     "Send",
+    "Sleep",
     "Step",
     "Subscribe",
     "Undo",
@@ -207,7 +207,7 @@ class Listen:
         self.connect_timeout = connect_timeout
 
 
-class Pause:
+class Sleep:
     """Wait `seconds`; the result is True if the flow was told to stop meanwhile."""
 
     __slots__ = ("seconds",)
@@ -240,7 +240,7 @@ class Warn:
         self.text = text
 
 
-Step: TypeAlias = Call | Command | Undo | Block | Send | Receive | Subscribe | Listen | Pause | Clock | Report | Warn
+Step: TypeAlias = Call | Command | Undo | Block | Send | Receive | Subscribe | Listen | Sleep | Clock | Report | Warn
 
 T = TypeVar("T")
 Flow: TypeAlias = Generator[Step, Any, T]

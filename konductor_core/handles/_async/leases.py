@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._async.driver import AsyncDriver
-    from konductor_core.flows.acquisition.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import LeaseState, Released
     from konductor_core.values.durations import Duration
 
 __all__ = ["AsyncLeases"]
@@ -35,7 +35,7 @@ class AsyncLeases(Holdings[AsyncLease]):
     def of(
         cls,
         driver: AsyncDriver,
-        holds: Iterable[Hold],
+        holds: Iterable[LeaseState],
         *,
         renewing: bool,
         on_lost: Callable[[AsyncLease], object] | None,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.flows.acquisition.permits import Hold
+from konductor_core.flows.acquisition.permits import LeaseState
 from konductor_core.handles._async.base import AsyncHandle
 from konductor_core.handles._async.pauses import AsyncPausable
 from konductor_core.handles.async_lease import (
@@ -121,7 +121,7 @@ class AsyncPermitHandle(AsyncHandle):
         on_lost: Callable[[AsyncLease], object] | None = None,
         early: float = 0.0,
         for_block: bool = False,
-    ) -> tuple[Flow[list[Hold]], Callable[[list[Hold]], AsyncLease]]:
+    ) -> tuple[Flow[list[LeaseState]], Callable[[list[LeaseState]], AsyncLease]]:
         """Return the flow of a request, and the function that makes a lease of its grant."""
         check_callback(on_lost, "on_lost")
         driver = self._driver
@@ -159,7 +159,7 @@ class AsyncPermitHandle(AsyncHandle):
         """
         check_callback(on_lost, "on_lost")
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
-        hold = Hold(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
+        hold = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
         hold.deadline, hold.member = now + expires_in, self._caller.member
         return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._sync.driver import Driver
-    from konductor_core.flows.acquisition.permits import Hold, Released
+    from konductor_core.flows.acquisition.permits import LeaseState, Released
     from konductor_core.values.durations import Duration
 
 __all__ = ["Leases"]
@@ -36,7 +36,7 @@ class Leases(Holdings[Lease]):
     def of(
         cls,
         driver: Driver,
-        holds: Iterable[Hold],
+        holds: Iterable[LeaseState],
         *,
         renewing: bool,
         on_lost: Callable[[Lease], object] | None,

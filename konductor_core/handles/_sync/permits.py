@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 
 from konductor_core import flows, models
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.flows.acquisition.permits import Hold
+from konductor_core.flows.acquisition.permits import LeaseState
 from konductor_core.handles._sync.base import Handle
 from konductor_core.handles._sync.pauses import Pausable
 from konductor_core.handles.caller import keying, lease_ttl_ms
@@ -120,7 +120,7 @@ class PermitHandle(Handle):
         on_lost: Callable[[Lease], object] | None = None,
         early: float = 0.0,
         for_block: bool = False,
-    ) -> tuple[Flow[list[Hold]], Callable[[list[Hold]], Lease]]:
+    ) -> tuple[Flow[list[LeaseState]], Callable[[list[LeaseState]], Lease]]:
         """Return the flow of a request, and the function that makes a lease of its grant."""
         check_callback(on_lost, "on_lost")
         driver = self._driver
@@ -158,7 +158,7 @@ class PermitHandle(Handle):
         """
         check_callback(on_lost, "on_lost")
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
-        hold = Hold(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
+        hold = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
         hold.deadline, hold.member = now + expires_in, self._caller.member
         return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
 

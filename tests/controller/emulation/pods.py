@@ -12,7 +12,7 @@ from konductor_core.values.process import Owner
 from tests.controller.emulation.api import JOBS, PODS
 
 if TYPE_CHECKING:
-    from konductor_core.flows.acquisition.permits import Hold
+    from konductor_core.flows.acquisition.permits import LeaseState
     from tests.controller.stage import Stage
 
 __all__ = ["acquire", "delete", "end", "job", "new", "uid_of"]
@@ -67,7 +67,7 @@ async def acquire(
     ttl_ms: int = 600_000,
     wait: bool = False,
     marked: bool = False,
-) -> Hold:
+) -> LeaseState:
     """Acquire one permit of an object, by default of the semaphore `s`, as a process in a pod does.
 
     A pod that is `marked` has the ID of the stage's cluster from the webhook.
