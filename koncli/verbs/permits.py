@@ -30,7 +30,7 @@ from koncli.output.progress import Waiting
 from koncli.verbs.defining import define
 from koncli.verbs.holders import acting, asking
 from konductor_core.errors import InvalidInput, NotFound, quoted
-from konductor_core.values.pod_names import deployment_of
+from konductor_core.values.legacy import deployment_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

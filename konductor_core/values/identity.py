@@ -121,4 +121,4 @@ class ObjectRef(NamedTuple):
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> object:
-        return moved_name(__name__, name, "values.names", "values.process", "values.pod_names")
+        return moved_name(__name__, name, "values.names", "values.process", "values.legacy")

@@ -14,7 +14,7 @@ from konductor_core.explain.live.graph import failures, unmet
 from konductor_core.explain.live.sentences import counted
 from konductor_core.explain.past.runs import PAUSE
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
-from konductor_core.values.pod_names import deployment_of, workloads_of
+from konductor_core.values.legacy import deployment_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

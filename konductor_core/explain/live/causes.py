@@ -21,7 +21,7 @@ from konductor_core.models.base import Model, count, flag, internal, items, mome
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.durations import about
 from konductor_core.values.guests import holder_in, split_guest
-from konductor_core.values.pod_names import workload_of, workloads_of
+from konductor_core.values.legacy import workload_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

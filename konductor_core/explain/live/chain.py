@@ -12,7 +12,7 @@ from konductor_core.models.base import Model, count, moment, text
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
-from konductor_core.values.pod_names import workload_of
+from konductor_core.values.legacy import workload_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

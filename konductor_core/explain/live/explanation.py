@@ -19,7 +19,7 @@ from konductor_core.explain.live.sentences import deadlocked, elsewhere, standin
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import ObjectRef
-from konductor_core.values.pod_names import workloads_of
+from konductor_core.values.legacy import workloads_of
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import Node

@@ -18,7 +18,7 @@ from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.guests import guest_of, holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.pod_names import workload_of, workloads_of
+from konductor_core.values.legacy import workload_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence

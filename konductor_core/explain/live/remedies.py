@@ -12,8 +12,8 @@ from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitS
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.identity import Kind
+from konductor_core.values.legacy import deployment_of, workloads_of
 from konductor_core.values.names import join_key
-from konductor_core.values.pod_names import deployment_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence

@@ -12,7 +12,7 @@ from konductor_core.explain.past.runs import end_of, of_jobs
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.values.identity import Kind
-from konductor_core.values.pod_names import workload_of
+from konductor_core.values.legacy import workload_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
-from konductor_core.values.pod_names import workload_of, workloads_of
+from konductor_core.values.legacy import workload_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence

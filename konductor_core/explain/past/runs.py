@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.explain.past.history import BY_JOB
 from konductor_core.values.durations import MINUTE, date_time
 from konductor_core.values.identity import Kind
-from konductor_core.values.pod_names import deployment_of, workload_of
+from konductor_core.values.legacy import deployment_of, workload_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

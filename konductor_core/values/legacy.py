@@ -1,4 +1,7 @@
-"""The Job or Deployment that a generated name of a pod shows."""
+"""What must be decoded or guessed, because earlier releases store it only inside a name, a number or a sentence.
+
+Each function is the fallback for data that lacks a field. Clients import this module, so it imports nothing slow.
+"""
 
 from __future__ import annotations
 
