@@ -134,7 +134,7 @@ def _with_victims(
             targets = _read_all(namespace, job.arrives, job.run).values()
             closed |= {status.ref: status for status in targets if _phase(status) not in {"Open", "Done"}}
         causes = {*closed, *(ObjectRef("Job", job.namespace, job.name) for job in jobs.values())}
-        closed |= {gate.ref: gate for gate in namespace.gates if any(row.object in causes for row in unmet(gate))}
+        closed |= {gate.ref: gate for gate in namespace.gates if any(row.ref in causes for row in unmet(gate))}
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
         if size == len(jobs) + len(closed):
             return jobs, closed

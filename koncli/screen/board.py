@@ -15,7 +15,7 @@ from koncli.follow import AT_ONCE, Follower
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
-from konductor_core.flows.reading.scenes import Scene, read_awaited, read_failed_waits, read_hosts
+from konductor_core.flows.reading.scenes import NamespaceSnapshot, read_awaited, read_failed_waits, read_hosts
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
@@ -84,14 +84,14 @@ class Board:
         self._events: dict[ObjectRef, list[Event]] = {}
         self._trouble = ("", 0.0)
         self._newest: tuple[Happened, ...] | None = None
-        self._surroundings = Scene(client.namespace, ())
+        self._surroundings = NamespaceSnapshot(client.namespace, ())
         """What no object's status has: waits for objects that do not exist, obstacles, and the hosts."""
         self._failed_waits: dict[tuple[Kind, str], dict[str, ObjectRef]] = {}
         self._causes: tuple[Cause, ...] | None = None
 
     def _find(self) -> list[tuple[Kind, str]]:
         namespace, run = self._client.namespace, self._client.driver.run
-        found = Scene(namespace, (), run(read_awaited(namespace)), hosts=tuple(run(read_hosts(namespace))))
+        found = NamespaceSnapshot(namespace, (), run(read_awaited(namespace)), hosts=tuple(run(read_hosts(namespace))))
         with self._lock:
             self._surroundings, self._causes = found, None
         return self._client.objects()

@@ -63,7 +63,7 @@ def _count(number: int, what: str) -> str:
 
 def urgency(status: Status) -> int:
     """Return the rank of an object: 0 if it is full and waited for, 1 if only waited for, 2 if only full, else 3."""
-    is_full = getattr(status, "phase", "") in _FULL
+    is_full = status.phase in _FULL
     return 2 * (_waiting(status) == 0) + (not is_full)
 
 

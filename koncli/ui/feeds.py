@@ -14,7 +14,14 @@ from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable, Unreadable
-from konductor_core.flows.reading.scenes import Awaited, Scene, read_awaited, read_failed_waits, read_hosts, read_object
+from konductor_core.flows.reading.scenes import (
+    Awaited,
+    NamespaceSnapshot,
+    read_awaited,
+    read_failed_waits,
+    read_hosts,
+    read_object,
+)
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -54,7 +61,7 @@ class Feed:
         self._read_objects: dict[tuple[Kind, str], tuple[list[Status], int]] = {}
         self._unreadable: dict[ObjectRef, Unreadable] = {}
         self._awaited = Awaited()
-        self._hosts: tuple[Scene, ...] = ()
+        self._hosts: tuple[NamespaceSnapshot, ...] = ()
         self._failed_waits: dict[tuple[Kind, str], dict[str, ObjectRef]] = {}
         self._beyond: frozenset[tuple[Kind, str]] = frozenset()
         self._ahead_ms = 0.0

@@ -11,7 +11,7 @@ from koncli.ui.links import Linker
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.past.history import history
-from konductor_core.flows.reading.scenes import Awaited, Scene
+from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import PermitStatus
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ class State:
     `histories` has the events of the objects that a view needs, oldest first.
     """
 
-    scene: Scene
+    scene: NamespaceSnapshot
     read_ms: int
     trouble: str = ""
     partial: bool = False
@@ -58,7 +58,7 @@ class State:
     ) -> State:
         """Return the state as it is at `now_ms` on the server's clock, so that durations count to that moment."""
         moved = tuple(_moved(each, now_ms) for each in statuses)
-        scene = Scene(namespace, moved, replace(awaited, now_ms=now_ms), unread)
+        scene = NamespaceSnapshot(namespace, moved, replace(awaited, now_ms=now_ms), unread)
         return cls(scene, now_ms, trouble, partial, unreadable or {})
 
     @property

@@ -50,6 +50,10 @@ class Status(Model):
         def spec(self) -> Spec:
             """The spec, a field of every kind's status."""
 
+        @property
+        def phase(self) -> str:
+            """The phase, which every kind's status has."""
+
     def to_dict(self) -> dict[str, Any]:
         """Return the flat JSON of `koncli KIND status`: kind, name, namespace, the kind's summary, all other fields."""
         document = Model.to_dict(self)

@@ -168,9 +168,3 @@ class PermitStatus(Status):
     def first(self) -> Holder | None:
         """The first holder, for kinds with at most one; else None."""
         return self.holders[0] if self.holders else None
-
-    if TYPE_CHECKING:
-
-        @property
-        def phase(self) -> str:
-            """The phase of the object."""

@@ -13,7 +13,7 @@ from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.overview import overview
 from konductor_core.explain.past.history import history
 from konductor_core.flows.reading.obstacles import Obstacle
-from konductor_core.flows.reading.scenes import Awaited, Scene
+from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import NamespaceUse, SemaphoreSpec
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind
@@ -108,7 +108,7 @@ def test_hints_name_the_namespace_of_a_guests_pod() -> None:
 
 
 def test_the_past_has_a_row_for_the_pod_of_each_namespace() -> None:
-    past = history({}, WaitGraph(Scene("etl", (db("@a/x/0123456789 @b/x x"),))))
+    past = history({}, WaitGraph(NamespaceSnapshot("etl", (db("@a/x/0123456789 @b/x x"),))))
     assert {each.actor for each in past.activities} == {"@a/x", "@b/x", "x"}
 
 
@@ -169,7 +169,7 @@ def test_use_and_waits_are_shown_by_namespace() -> None:
         assert f"  {text}" in lines(told(name, capped))
         usage = {"object": "semaphore/db", "namespace": "etl", "maxPerNamespace": 2, "namespaces": rows}
         assert told(name, capped).to_dict()["usage"] == [usage]
-    stuck = overview(Scene("etl", (capped,))).to_dict()["stuck"][0]
+    stuck = overview(NamespaceSnapshot("etl", (capped,))).to_dict()["stuck"][0]
     assert stuck["text"].endswith(text)
     assert stuck["namespaces"] == rows
     assert "usage" not in told("x", permits(Kind.MUTEX, "m", (lease("x"),))).to_dict()

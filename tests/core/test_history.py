@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.past.activities import ACTS
-from konductor_core.explain.past.decisive import decisive
+from konductor_core.explain.past.critical_path import critical_path
 from konductor_core.explain.past.history import History, history
 from konductor_core.explain.past.load import load
 from konductor_core.explain.past.runs import Run, runs
-from konductor_core.flows.reading.scenes import Scene
+from konductor_core.flows.reading.scenes import NamespaceSnapshot
 from konductor_core.models import Event, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import MINUTE, NOW, barrier, lease, mutex, permits, waiter
@@ -42,7 +42,7 @@ def since(seconds: float) -> dict[str, str]:
 
 
 def past(*objects: tuple[ObjectRef, list[Event]], now: Iterable[Any] = ()) -> tuple[History, WaitGraph]:
-    graph = WaitGraph(Scene("etl", tuple(now)))
+    graph = WaitGraph(NamespaceSnapshot("etl", tuple(now)))
     return history(dict(objects), graph), graph
 
 
@@ -61,7 +61,7 @@ def bars(found: History) -> list[tuple[str, str, float, float | None, str]]:
 
 
 def sentences(run: Run, found: tuple[History, WaitGraph]) -> list[str]:
-    return [link.text for link in decisive(run, *found)]
+    return [link.text for link in critical_path(run, *found)]
 
 
 # ------------------------------------------------------------------------- activities
@@ -283,7 +283,7 @@ def test_a_job_that_waits_for_a_later_barrier_is_not_taken_for_one_that_is_missi
         ]
     )
     (run,) = runs(found[0])
-    assert [link.activity.actor for link in decisive(run, *found)] == ["load-a-x9z4q", "transform-7bx2k"]
+    assert [link.activity.actor for link in critical_path(run, *found)] == ["load-a-x9z4q", "transform-7bx2k"]
 
 
 def test_a_short_wait_decides_nothing() -> None:
@@ -337,6 +337,6 @@ def test_no_history_is_too_strange(written: dict[str, list[Event]]) -> None:
     )
     assert all(each.end_ms is None or each.start_ms <= each.end_ms for each in found[0].activities)
     for run in runs(found[0]):
-        assert decisive(run, *found)
+        assert critical_path(run, *found)
     for name, events in written.items():
         load(ObjectRef.parse(name, "etl"), events, found[1])

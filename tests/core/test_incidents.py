@@ -11,7 +11,7 @@ from konductor_core.controller.objects.projection import project
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
-from konductor_core.flows.reading.scenes import Awaited, Scene
+from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import BarrierSpec, Failure, MutexSpec, Pause, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
@@ -46,7 +46,7 @@ def night(*first, obstacles=(), **more):
     """Return a namespace in which all waits for `extract`."""
     later = stage("transformed", [TRANSFORM], LOADS), stage("loaded", LOADS, [REPORT])
     first = first or (stage("extracted", [EXTRACT], [TRANSFORM]),)
-    return Scene("etl", (*first, *later), Awaited(NOW, obstacles=obstacles, **more))
+    return NamespaceSnapshot("etl", (*first, *later), Awaited(NOW, obstacles=obstacles, **more))
 
 
 def queued(name, holder, waiting, kind=Kind.MUTEX, **more):
@@ -72,7 +72,7 @@ INCIDENTS = {
         "end the Jobs that still wait for it: a newer run has taken over",
     ),
     "timeout chain": (
-        Scene(
+        NamespaceSnapshot(
             "etl",
             (
                 stage("extracted", failures=[failure(EXTRACT)], **TIMED_OUT),
@@ -95,7 +95,7 @@ INCIDENTS = {
         RERUN,
     ),
     "paused shared semaphore": (
-        replace(night(), hosts=(Scene("shared", (PAUSED,)),)),
+        replace(night(), hosts=(NamespaceSnapshot("shared", (PAUSED,)),)),
         (EXTRACT, *WAITING),
         "in namespace shared: semaphore/db is paused: it has no permits",
         "kubectl -n shared edit semaphores.konductor.io db",
@@ -125,7 +125,7 @@ INCIDENTS = {
         f"kubectl -n etl delete pod {EXTRACT}",
     ),
     "deadlock of barriers": (
-        Scene("etl", (stage("a", [EXTRACT], [TRANSFORM]), stage("b", [TRANSFORM], [EXTRACT]))),
+        NamespaceSnapshot("etl", (stage("a", [EXTRACT], [TRANSFORM]), stage("b", [TRANSFORM], [EXTRACT]))),
         (EXTRACT, TRANSFORM),
         (
             f"likely a deadlock: {TRANSFORM} waits for barrier/a/tonight, where {EXTRACT} has not arrived; "
@@ -156,7 +156,7 @@ INCIDENTS = {
         "start the work that is missing, or correct the name at which it arrives",
     ),
     "wait that gave up on slow work": (
-        Scene(
+        NamespaceSnapshot(
             "etl",
             (
                 stage("extracted", [EXTRACT]),
@@ -200,20 +200,24 @@ def test_jobs_that_failed_in_their_waits_are_victims():
 
 
 def test_a_job_is_its_own_cause_once_the_object_of_its_wait_has_opened():
-    scene = Scene("etl", (stage("extracted", phase="Open"), stage("transformed", [TRANSFORM], LOADS, [GAVE_UP])))
+    scene = NamespaceSnapshot(
+        "etl", (stage("extracted", phase="Open"), stage("transformed", [TRANSFORM], LOADS, [GAVE_UP]))
+    )
     (cause,) = overview(scene).causes
     assert cause.text.startswith("Job transform-29971863 failed in its wait for barrier/extracted/tonight")
 
 
 def test_a_failure_that_a_quorum_can_do_without_is_no_cause():
     spec = BarrierSpec(2, quorum=1, keyed=True)
-    scene = Scene("etl", (stage("extracted", [EXTRACT, LOADS[0]], [REPORT], [failure(EXTRACT)], spec=spec),))
+    scene = NamespaceSnapshot(
+        "etl", (stage("extracted", [EXTRACT, LOADS[0]], [REPORT], [failure(EXTRACT)], spec=spec),)
+    )
     assert [(cause.type, cause.needs_action) for cause in overview(scene).causes] == [("running", False)]
 
 
 def test_a_chain_of_thousands_of_waits_is_followed_to_its_end():
     locks = [queued(f"m{number}", f"p{number + 1}", f"p{number}") for number in range(1_500)]
-    assert overview(Scene("etl", tuple(locks))).causes[0].text == "p1500 has held mutex/m1499 for 1m"
+    assert overview(NamespaceSnapshot("etl", tuple(locks))).causes[0].text == "p1500 has held mutex/m1499 for 1m"
 
 
 @pytest.mark.parametrize(
@@ -249,6 +253,6 @@ def test_a_keyed_object_is_explained_by_its_keys_in_use():
 
     pause = Pause(by="ops", reason="429", since_ms=NOW, key="paused")
     keys = of_key("idle"), of_key("paused", pauses=(pause,)), of_key("wanted", (lease("slow"),), (waiter("next"),))
-    found = explain(Scene("etl", (of_key(""), *keys)), "mutex/m")
+    found = explain(NamespaceSnapshot("etl", (of_key(""), *keys)), "mutex/m")
     assert [link.object for link in found.chain if not link.depth] == ["mutex/m/wanted", "mutex/m/paused"]
     assert (found.waiting, [cause.text for cause in found.causes]) == (True, ["slow has held mutex/m/wanted for 1m"])

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from konductor_core.explain.live.overview import Overview, overview
-from konductor_core.flows.reading.scenes import Awaited, Scene
+from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import MINUTE, barrier, lease, mutex, permits, waiter
 
 
 def seen(*statuses: Any, awaited: Awaited | None = None) -> Overview:
-    return overview(Scene("etl", tuple(statuses), awaited or Awaited()))
+    return overview(NamespaceSnapshot("etl", tuple(statuses), awaited or Awaited()))
 
 
 def test_deadlocks_come_first_then_what_never_ends_by_itself_then_the_longest_wait() -> None:

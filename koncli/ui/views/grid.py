@@ -81,7 +81,7 @@ def _order(status: Status) -> tuple[float, int]:
 
 
 def _cell(status: Status) -> Cell:
-    failed, phase = failures(status), getattr(status, "phase", "")
+    failed, phase = failures(status), status.phase
     tone = "upstream" if failed and all(each.waited_for for each in failed) else "failed"
     names = named([each.shown for each in failed])
     return Cell(status.ref.id, phase, share_of(status).text, names, tone if failed or phase == "Failed" else "")

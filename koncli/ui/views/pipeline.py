@@ -138,8 +138,8 @@ def _conditions(state: State) -> Iterator[Use]:
     """Return the conditions of gates."""
     for status in state.scene.statuses:
         if isinstance(status, GateStatus):
-            for ref in [each.ref for each in status.checks] or [each.object for each in unmet(status)]:
-                yield Use(ref.relative_to(state.namespace), status.ref.id, "opens")
+            for check in status.checks or unmet(status):
+                yield Use(check.ref.relative_to(state.namespace), status.ref.id, "opens")
 
 
 def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
@@ -149,7 +149,7 @@ def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
         for status in state.scene.statuses
         for each in getattr(status, "checks", ())
     }
-    found |= {each.ref.id: (share_of(each).text, str(getattr(each, "phase", ""))) for each in state.scene.statuses}
+    found |= {each.ref.id: (share_of(each).text, each.phase) for each in state.scene.statuses}
     missing = {job_of(each.shown) for status in state.scene.statuses for each in getattr(status, "missing", ())}
     for use in sorted(present, key=lambda use: list(_DOING).index(use.how), reverse=True):
         word = "expected" if use.how == "arrives" and use.actor in missing else _DOING[use.how]

@@ -41,7 +41,7 @@ def glance(state: State, status: Status) -> tuple[str, Share]:
     if status.spec.keyed and not status.ref.key:
         phase = "Paused" if getattr(status, "pauses", ()) else "Keyed"
         return phase, Share(0, 0, f"{counted(state.keys[status.ref], 'key')} in use")
-    return str(getattr(status, "phase", "")), share_of(status)
+    return status.phase, share_of(status)
 
 
 def share_of(status: Status) -> Share:

@@ -6,7 +6,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import urlencode
 
-from konductor_core.explain.past.decisive import decisive
+from konductor_core.explain.past.critical_path import critical_path
 from konductor_core.explain.past.deeds import deed
 from konductor_core.explain.past.runs import runs
 from konductor_core.values.durations import DAY, SECOND, about, date_time, rfc3339
@@ -69,7 +69,7 @@ class Bar(NamedTuple):
     x: float
     width: float
     kind: str
-    is_decisive: bool
+    is_critical: bool
     text: str
 
 
@@ -79,7 +79,7 @@ class Row(NamedTuple):
     actor: str
     bars: Sequence[Bar]
     facts: Sequence[str]
-    is_decisive: bool
+    is_critical: bool
 
 
 def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
@@ -101,7 +101,7 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
 
 
 def _timeline(run: Run, state: State, *, is_whole: bool) -> dict[str, Any]:
-    chain = decisive(run, state.past, state.graph)
+    chain = critical_path(run, state.past, state.graph)
     scale = Scale(run.start_ms, state.graph.now_ms if run.end_ms is None else run.end_ms)
     marked = {link.activity for link in chain}
     rows = [
@@ -128,7 +128,7 @@ def _row(actor: str, found: Iterable[Activity], scale: Scale, marked: Collection
         bars.append(Bar(x, width, each.kind, each in marked, deed(graph, each)))
     bars.sort(key=lambda bar: bar.kind == "waited")  # thin ones are drawn over high ones
     facts = _facts(found, scale.end_ms)
-    return Row(actor, bars, facts, any(bar.is_decisive for bar in bars))
+    return Row(actor, bars, facts, any(bar.is_critical for bar in bars))
 
 
 def _facts(found: Iterable[Activity], now_ms: int) -> list[str]:

@@ -15,7 +15,7 @@ from konductor_core.errors import Unavailable
 from konductor_core.explain.live import sentences
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
-from konductor_core.flows.reading.scenes import Scene, read_awaited, read_scene, read_with_hosts
+from konductor_core.flows.reading.scenes import NamespaceSnapshot, read_awaited, read_scene, read_with_hosts
 from konductor_core.pods.annotations import ACQUIRES, ENABLED_LABEL, WAITS
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import ObjectRef
@@ -95,7 +95,7 @@ class LongWaits:
             self._stalls.note(key, status)  # a waiter that was killed leaves without a message
             if status is not None:
                 statuses.append(status)
-        graph = WaitGraph(Scene(namespace, tuple(statuses), awaited))
+        graph = WaitGraph(NamespaceSnapshot(namespace, tuple(statuses), awaited))
         absent = {ref: max(_seconds(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
         self._stalls.note_undefined(namespace, absent)
         await self._report(graph)

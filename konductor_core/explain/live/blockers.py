@@ -10,8 +10,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from konductor_core.errors import InvalidInput
-from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, find_deadlocks
-from konductor_core.explain.live.graph import Held, Wait, aliases, failures, is_paused, outstanding, terms, unmet
+from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
+from konductor_core.explain.live.graph import Held, Wait, aliases, failures, fits, is_paused, outstanding, unmet
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind, ObjectRef
@@ -102,15 +102,11 @@ class Blockers:
                 todo += self.needs[node]
         rooted = set(distances([node for node in self.needs if not self.needs[node]], self.blocks))
         for start in added:
-            node, path = start, dict[Node, None]()
-            while node not in rooted and node not in path:
-                path[node] = None
-                node = self.needs[node][0]
-            if node in path:
-                root = self._cycle([*path][[*path].index(node) :])
+            if cycle := cycle_from(start, lambda node, _: None if node in rooted else self.needs[node][0]):
+                root = self._cycle(cycle)
                 self._link(root, ())
-                self._link(node, [root])
-                rooted |= distances([root], self.blocks).keys()
+                self._link(cycle[0], [root])
+                rooted.update(distances([root], self.blocks))
 
     def _link(self, node: Node, needed: Iterable[Node]) -> None:
         self.needs.setdefault(node, []).extend(needed)
@@ -184,8 +180,8 @@ class Blockers:
         if status is None or (status.spec.keyed and not ref.key):
             return status is None
         if isinstance(status, PermitStatus) and ref.kind != Kind.ONCE:
-            return is_paused(status) or sum(lease.permits for lease in status.holders) >= terms(status).permits
-        return getattr(status, "phase", "") not in {"Open", "Done"}
+            return is_paused(status) or not fits(status, 1)
+        return status.phase not in {"Open", "Done"}
 
     def _of_object(self, closed: Closed) -> Iterator[Node]:
         graph, status = self.graphs[closed.ref.namespace], self.status(closed.ref)
@@ -213,7 +209,7 @@ class Blockers:
 
     def _of_holder(self, graph: WaitGraph, held: Held) -> list[Node]:
         """Return what keeps a holder from its work; nothing if it works."""
-        pods = [pod for pod, holder in graph.member_of.items() if holder == held.holder] if held.lease.hold else []
+        pods = graph.members_of(held) if held.lease.hold else []
         names = [_located(graph.namespace, name) for name in {held.holder, held.root, held.actor, *held.pods, *pods}]
         obstacles = [self._hindered(*found) for name in names for found in self._obstacles.get(name, ())]
         waits = [wait for name in sorted(names) for wait in self._named.get(name, ()) if wait.ref != held.ref]
@@ -242,10 +238,10 @@ class Blockers:
         is_evaluated = gate.phase == "Waiting" and gate.override != "Closed" and not gate.unattended
         conditions = unmet(gate) if is_evaluated else []
         for condition in conditions:
-            target = condition.object
-            failed = self.graphs[gate.namespace].failures_of(target.name) if condition.is_here else []
-            if condition.ref and condition.state in PENDING_STATES and self._is_closed(condition.ref):
-                yield Closed(condition.ref)
+            target, is_here = condition.ref, condition.namespace == gate.namespace
+            failed = self.graphs[gate.namespace].failures_of(target.name) if is_here else []
+            if is_here and target.kind in set(Kind) and condition.state in PENDING_STATES and self._is_closed(target):
+                yield Closed(target)
             elif target.kind == "Job" and failed:
                 yield from (FailedWork(ref, failure.shown, failure) for ref, failure in failed)
             else:
@@ -281,4 +277,4 @@ def _lacks(graph: WaitGraph, wait: Wait) -> bool:
     status = graph.statuses.get(wait.ref)
     if wait.place is None or not isinstance(status, PermitStatus) or status.pauses or graph.is_passed(wait):
         return True
-    return wait.place.permits + sum(lease.permits for lease in status.holders) > terms(status).permits
+    return not fits(status, wait.place.permits)

@@ -1,21 +1,31 @@
-"""The cap of a semaphore, its `maxPerNamespace`: what each namespace uses, and which waiters that holds back."""
+"""Which waiters may be passed: by the policy of their queue, and by the cap of a semaphore, its `maxPerNamespace`."""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from konductor_core.models.semaphore import SemaphoreStatus
 
 if TYPE_CHECKING:
-    from konductor_core.models import Status, Waiter
+    from konductor_core.models import LockSpec, PermitStatus, SemaphoreSpec, Status, Waiter
 
-__all__ = ["Cap", "cap_of"]
+__all__ = ["Cap", "cap_of", "lets_pass", "terms"]
 
 
 def cap_of(status: Status | None) -> int | None:
     """Return the most permits that one namespace may use, or None."""
     return status.spec.max_per_namespace if isinstance(status, SemaphoreStatus) else None
+
+
+def terms(status: PermitStatus) -> SemaphoreSpec | LockSpec:
+    """Return the spec. Every kind that grants permits has permits and a policy."""
+    return cast("SemaphoreSpec | LockSpec", status.spec)
+
+
+def lets_pass(status: PermitStatus, since_ms: int) -> bool:
+    """Tell if smaller requests may pass a request that has waited since this moment."""
+    return terms(status).policy == "Backfill" and since_ms + terms(status).max_bypass_ms > status.now_ms
 
 
 class Cap:
@@ -36,7 +46,7 @@ class Cap:
         for waiter in status.waiters:
             if waiter.namespace in blocked or self.is_exceeded_by(waiter):
                 self.passed.add(waiter.position)
-                if status.spec.policy == "Strict" or waiter.since_ms + status.spec.max_bypass_ms <= status.now_ms:
+                if not lets_pass(status, waiter.since_ms):
                     blocked.add(waiter.namespace)
         self.next = next((each.position for each in status.waiters if each.position not in self.passed), 0)
         """The position of the first waiter that is not passed, or 0."""

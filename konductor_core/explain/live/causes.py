@@ -132,7 +132,7 @@ class Diagnosis:
             blocks=blocks,
             since_ms=min((node.since_ms for node in behind if isinstance(node, Wait)), default=None),
             deadline_ms=min(
-                (at for s in statuses if getattr(s, "phase", "") == "Waiting" and (at := getattr(s, "deadline_ms", 0))),
+                (at for s in statuses if s.phase == "Waiting" and (at := getattr(s, "deadline_ms", 0))),
                 default=None,
             ),
             remedies=tuple(sorted(dict.fromkeys(remedies), key=attrgetter("rank"))),

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.explain.live import sentences
-from konductor_core.explain.live.graph import Absent, aliases, outstanding, terms, unmet
+from konductor_core.explain.live.graph import aliases, outstanding, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model, count, moment, text
 from konductor_core.models.gate import GateStatus
@@ -55,13 +55,11 @@ class Chain:
         """The objects whose use by namespace is shown."""
         self._graph = graph
         self._followed: set[object] = set()
-        self._full = False
 
     def _add(self, depth: int, kind: LinkType, text: str, **about: Any) -> None:  # noqa: ANN401 - of a Link
         if len(self.links) < LINKS_MOST:
             self.links.append(Link(depth=depth, type=kind, text=text, **about))
-        elif not self._full:
-            self._full = True
+        elif len(self.links) == LINKS_MOST:
             more = "the chain is longer than is shown here: explain one of these by its name"
             self.links.append(Link(depth=0, type="note", text=more))
 
@@ -76,11 +74,9 @@ class Chain:
         """Follow a holder's waits, and list its leases."""
         if not self._is_new(name):
             return
-        requests = {wait.request: wait for wait in self._graph.waits_of(name)}
-        for wait in requests.values():
-            self._wait(wait, 0)
+        self._follow_waits(name, 0)
         pods = {name, *(held.actor for held in self._graph.held_by(name))}
-        if not self.obstacles(pods, 0) and not requests:
+        if not self.obstacles(pods, 0) and not self._graph.waits_of(name):
             self._add(0, "note", f"{name} waits for nothing", holder=name)
         for held in self._graph.held_by(name):
             if (name, held.ref) not in self._followed:
@@ -133,15 +129,9 @@ class Chain:
 
     def _before(self, wait: Wait, depth: int) -> None:
         """Name the waiter at the head of the queue, if it blocks this one."""
-        status = self._graph.statuses.get(wait.ref)
-        if wait.place is None or wait.place.position == 1 or not isinstance(status, PermitStatus):
-            return
-        spec = terms(status)
-        is_passed = self._graph.is_passed(wait)
-        for first in self._graph.queues[wait.ref][: wait.place.position - 1]:
-            if first.namespace != wait.namespace and (is_passed or self._graph.is_passed(first)):
-                continue
-            if spec.policy == "Strict" or first.since_ms + spec.max_bypass_ms <= status.now_ms:
+        for first in self._graph.ahead_of(wait):
+            # A wait at the cap of its namespace would not end without the waiters of other namespaces either.
+            if wait.place and (first.namespace == wait.namespace or not self._graph.is_passed(wait)):
                 text = sentences.ahead(self._graph, first, wait.place.priority)
                 self._add(depth, "ahead", text, holder=first.holder, object=first.ref.id, since_ms=first.since_ms)
                 if self._is_new(first.holder):
@@ -174,7 +164,7 @@ class Chain:
             case BarrierStatus():
                 self._missing_arrivals(status, depth)
             case WaitGroupStatus():
-                members = {wait.root for wait in self._graph.waits_of_members(status)}
+                members = {wait.root for wait in self._graph.waits_of_outstanding(status)}
                 for member in sorted(members)[:HOLDERS_SHOWN]:
                     self._follow(member, depth)
             case GateStatus():
@@ -220,8 +210,7 @@ class Chain:
             standing = sentences.standing(self._graph, barrier.ref)
             self._add(depth + 1, "object", f"{barrier.ref.id}: {standing}", object=barrier.ref.id)
             self._reasons(barrier.ref, depth + 2)
-        members = [pod for pod, holder in self._graph.member_of.items() if holder == held.holder]
-        for pod in [pod for pod in members if self._graph.waits_of(pod)][:HOLDERS_SHOWN]:
+        for pod in [pod for pod in self._graph.members_of(held) if self._graph.waits_of(pod)][:HOLDERS_SHOWN]:
             self._follow(pod, depth + 1)
 
     def _follow(self, name: str, depth: int) -> None:
@@ -235,8 +224,7 @@ class Chain:
         """Name the holders and waiters of the namespace that have not arrived: they may be the missing ones."""
         if status.phase != "Waiting":
             return
-        absent, at_it = Absent(status), {wait.root for wait in self._graph.waiting_for(status.ref)}
-        others = sorted(name for name in self._graph.holders() - at_it if absent.has(name))
+        others = self._graph.maybe_missing(status)
         waiting = [name for name in others if self._graph.waits_of(name)]
         if is_guess := bool(others) and status.remaining > len(status.missing):
             self._add(depth, "note", f"the missing may include {sentences.named(others)}", object=status.ref.id)
@@ -244,13 +232,12 @@ class Chain:
             self._follow(name, depth + is_guess)
 
     def _conditions(self, status: GateStatus, depth: int) -> None:
-        for each in unmet(status) if status.phase == "Waiting" else ():
-            what = each.object.id
-            wanted = f"at least {each.value}" if each.value else each.state
-            where = "" if each.is_here else f" of namespace {each.object.namespace}"
-            self._add(depth, "condition", f"it needs {what}{where} {wanted}: {each.message}", object=what)
-            if each.ref:
-                self._reasons(each.ref, depth + 1)
+        for check in unmet(status) if status.phase == "Waiting" else ():
+            what = check.ref.id
+            wanted = f"at least {check.value}" if check.value else check.state
+            where = "" if check.namespace == status.namespace else f" of namespace {check.namespace}"
+            self._add(depth, "condition", f"it needs {what}{where} {wanted}: {check.message}", object=what)
+            self._reasons(check.ref, depth + 1)
 
 
 def _names(waits: list[Wait]) -> str:

@@ -14,23 +14,23 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Final, Literal, TypeVar
 
-from konductor_core.explain.live.graph import Absent, Wait, aliases, terms, unmet
+from konductor_core.explain.live.caps import lets_pass
+from konductor_core.explain.live.graph import Absent, Wait, fits, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
-from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from konductor_core.explain.live.graph import Held, WaitGraph
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["PENDING_STATES", "Deadlock", "Reduction", "Step", "find_deadlock", "find_deadlocks", "quota_deadlocks"]
+__all__ = ["PENDING_STATES", "Deadlock", "Step", "cycle_from", "find_deadlock", "find_deadlocks", "quota_deadlocks"]
 
 WAITS_CHECKED: Final = 50
 """Limit of the waits for one object that are searched for a deadlock."""
@@ -39,6 +39,7 @@ PENDING_STATES: Final = {"Ready", "Available", "Unlocked", "Done", "Open"}
 """States of a gate's condition that a deadlock can prevent. The others may be reached at any time."""
 
 
+T = TypeVar("T")
 How = Literal["holds", "ahead", "missing", "member", "quota"]
 
 
@@ -106,7 +107,7 @@ def quota_deadlocks(graph: WaitGraph, waits: Iterable[Wait]) -> list[Deadlock]:
     found: dict[str, Deadlock] = {}
     for wait in {wait.ref: wait for wait in reversed([*waits]) if wait.pod and not wait.namespace}.values():
         status = graph.statuses.get(wait.ref)
-        behind = [each.ref for each in unmet(status) if each.ref] if isinstance(status, GateStatus) else []
+        behind = [each.ref for each in unmet(status)] if isinstance(status, GateStatus) else []
         for ref in (wait.ref, *behind):
             for job in graph.refused_for(ref):
                 if waiting.issuperset(job.others):
@@ -130,7 +131,7 @@ class Reduction:
         for wait in (*graph.waits(), *sorted(self._holds, key=lambda each: each.holder)):
             self._waits[self.actor(wait)].append(wait)
         self._ending: set[tuple[ObjectRef, str]] = set()
-        self._missing: dict[tuple[ObjectRef, ObjectRef], list[Wait]] = {}
+        self._missing: dict[tuple[ObjectRef, ObjectRef, bool], list[Wait]] = {}
         self._deadlocked = set(self._waits)
         self._to_serve: list[ObjectRef] = []
         self._queues_behind: dict[str, list[ObjectRef]] = defaultdict(list)
@@ -196,7 +197,7 @@ class Reduction:
             if actor not in self._deadlocked:
                 kept -= own
                 kept_by[wait.namespace] -= own
-            elif not _lets_pass(status, wait):
+            elif not lets_pass(status, wait.since_ms):
                 if not self.graph.is_passed(wait):
                     return
                 stopped.add(wait.namespace)
@@ -219,13 +220,10 @@ class Reduction:
             holders = [replace(step, at_cap=True) for step in own]
         elif not _is_short(wait, status, _permits(holders)):
             holders = []
-        ahead = (
-            Step(wait, self.actor(each), "ahead", wait.ref)
-            for each in self.graph.queues[wait.ref][: wait.place.position - 1]
-            if self.actor(each) in self._deadlocked and not _lets_pass(status, each)
-            if each.namespace == wait.namespace or not self.graph.is_passed(each)
-        )
-        return [*holders, *([first] if (first := next(ahead, None)) else ())]
+        for earlier in self.graph.ahead_of(wait):
+            if self.actor(earlier) in self._deadlocked:
+                return [*holders, Step(wait, self.actor(earlier), "ahead", wait.ref)]
+        return holders
 
     def _blocks(self, wait: Wait, actor: str) -> bool:
         return actor in self._deadlocked and actor != self.actor(wait)
@@ -246,54 +244,36 @@ class Reduction:
         match status:
             case PermitStatus():
                 steps = self._blocking_holders(wait, ref)
-                if ref.kind != Kind.SEMAPHORE or terms(status).permits <= _permits(steps):
+                if ref.kind != Kind.SEMAPHORE or not fits(status, 1, _permits(steps)):
                     yield from steps
             case GateStatus():
                 for condition in unmet(status):
-                    if condition.ref and condition.state in PENDING_STATES:
+                    if condition.state in PENDING_STATES:
                         yield from self._latch_blockers(wait, condition.ref, seen)
             case _ if not self.certain:
                 yield from self._expected(wait, ref, status)
 
     def _expected(self, wait: Wait, ref: ObjectRef, status: Status) -> Iterator[Step]:
         """Yield the actors that a barrier or a wait group probably waits for."""
-        how: How
-        if isinstance(status, BarrierStatus) and wait in self._holds:  # others queue behind it as a matter of course
-            missing = {text for each in status.missing for text in (each.id, each.name)}
-            found = [each for each in self.graph.waits() if not missing.isdisjoint(aliases(each.holder, each.actor))]
-            how = "missing"
-        elif isinstance(status, BarrierStatus) and status.phase == "Waiting":
-            found, how = self._missing_arrivals(status, ref, wait.ref), "missing"
-        elif isinstance(status, WaitGroupStatus):
-            found, how = self._members(status), "member"
-        else:
-            return
-        for each in found:
-            if self._blocks(wait, self.actor(each)):
-                yield Step(wait, self.actor(each), how, ref)
-
-    def _members(self, status: WaitGroupStatus) -> list[Wait]:
-        """Return the waits of a wait group's members."""
-        key = (status.ref, status.ref)
+        key = (ref, wait.ref, wait in self._holds)
         if key not in self._missing:
-            self._missing[key] = self.graph.waits_of_members(status)
-        return self._missing[key]
+            if isinstance(status, BarrierStatus) and status.phase == "Waiting" and wait not in self._holds:
+                self._missing[key] = self._missing_arrivals(status, wait.ref)
+            else:  # others queue behind a hold as a matter of course, so only known participants count
+                self._missing[key] = self.graph.waits_of_outstanding(status)
+        for other in self._missing[key]:
+            if self._blocks(wait, self.actor(other)):
+                yield Step(wait, self.actor(other), "missing" if ref.kind == Kind.BARRIER else "member", ref)
 
-    def _missing_arrivals(self, status: BarrierStatus, barrier: ObjectRef, waited_for: ObjectRef) -> list[Wait]:
+    def _missing_arrivals(self, status: BarrierStatus, waited_for: ObjectRef) -> list[Wait]:
         """Return waits that may prevent arrivals: those blocked by the barrier's waiters, directly or not.
 
         The barrier's waiters listen at the barrier itself, or at a gate that depends on it. Unless the missing
         arrivals are known, any actor that has not arrived may be one.
         """
-        key = (barrier, waited_for)
-        if key not in self._missing:
-            absent = Absent(status)
-            waiters = {self.actor(wait) for ref in key for wait in self.graph.listeners.get(ref, ())}
-            behind = self._queued_behind(waiters)
-            self._missing[key] = [
-                wait for wait in behind if absent.has(wait.holder, wait.root if self.certain else wait.actor)
-            ]
-        return self._missing[key]
+        absent = Absent(status)
+        waiters = {self.actor(wait) for ref in (status.ref, waited_for) for wait in self.graph.listeners.get(ref, ())}
+        return [wait for wait in self._queued_behind(waiters) if absent.has(wait.holder, wait.actor)]
 
     def _queued_behind(self, actors: set[str]) -> Iterator[Wait]:
         """Yield the waits queued behind what these actors hold or wait for, and so on. Each queue is read once."""
@@ -318,18 +298,29 @@ class Reduction:
 
     def cycle(self, actor: str) -> tuple[Step, ...]:
         """Return the cycle reached from an actor, starting there if possible; empty if it is not deadlocked."""
-        path: list[str] = []
-        steps: list[Step] = []
-        while actor in self._deadlocked and actor not in path:
-            path.append(actor)
-            waits = [wait for wait in self._waits[actor] if not self._ends(wait)]
-            found = [step for wait in waits for step in self.blockers(wait)]
-            if not found:
-                return ()
+        steps: dict[str, Step] = {}
+
+        def blocker_of(waiter: str, path: dict[str, int]) -> str | None:
+            choices = [step for wait in self._waits[waiter] if not self._ends(wait) for step in self.blockers(wait)]
+            if not choices:
+                return None
             # The shortest cycle: back to the first actor if possible, else to any that is on the path.
-            steps.append(min(found, key=lambda step: path.index(step.blocker) if step.blocker in path else len(path)))
-            actor = steps[-1].blocker
-        return tuple(steps[path.index(actor) :]) if actor in path else ()
+            steps[waiter] = min(choices, key=lambda step: path.get(step.blocker, len(path)))
+            return steps[waiter].blocker
+
+        return tuple(steps[waiter] for waiter in cycle_from(actor, blocker_of))
+
+
+def cycle_from(node: T | None, successor: Callable[[T, dict[T, int]], T | None]) -> list[T]:
+    """Walk from a node until one repeats, and return that cycle; nothing if the walk ends at None.
+
+    `successor` gets a node, and the position of each node on the path so far.
+    """
+    path: dict[T, int] = {}
+    while node is not None and node not in path:
+        path[node] = len(path)
+        node = successor(node, path)
+    return [] if node is None else [*path][path[node] :]
 
 
 def _permits(steps: Iterable[Step]) -> int:
@@ -341,11 +332,5 @@ def _is_short(wait: Wait, status: PermitStatus, kept: int) -> bool:
 
     A paused object, and a request above the limit, are no deadlock.
     """
-    permits, amount = terms(status).permits, wait.place.permits if wait.place else 1
-    return 0 < amount <= permits and amount > permits - kept
-
-
-def _lets_pass(status: PermitStatus, wait: Wait) -> bool:
-    """True if smaller requests may pass this one."""
-    spec = terms(status)
-    return spec.policy == "Backfill" and wait.since_ms + spec.max_bypass_ms > status.now_ms
+    permits = wait.place.permits if wait.place else 1
+    return fits(status, permits, 0) and not fits(status, permits, kept)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.deprecated import warn_renamed
-from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
+from konductor_core.errors import NotFound, did_you_mean, quoted
 from konductor_core.explain.live.blockers import Closed, FailedWork
 from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.causes import Cause, Diagnosis
@@ -16,17 +16,18 @@ from konductor_core.explain.live.chain import Chain, Link
 from konductor_core.explain.live.deadlock import Deadlock, find_deadlock
 from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused
 from konductor_core.explain.live.sentences import deadlocked, elsewhere, standing, taking_part
+from konductor_core.flows.reading.scenes import named_object
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in
-from konductor_core.values.identity import ObjectRef
 from konductor_core.values.legacy import workloads_of
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import Node
     from konductor_core.explain.live.graph import Wait
     from konductor_core.explain.live.remedies import Remedy
-    from konductor_core.flows.reading.scenes import Scene
+    from konductor_core.flows.reading.scenes import NamespaceSnapshot
     from konductor_core.models import PermitStatus
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Explanation", "bare_name", "explain", "explain_in", "explainable", "ref_of"]
 
@@ -116,21 +117,18 @@ def bare_name(what: str) -> str:
 
 def ref_of(what: str, namespace: str) -> ObjectRef | None:
     """Parse `kind/name`, an object of this namespace; None for any other text."""
-    try:
-        ref = ObjectRef.parse(what, namespace)
-    except InvalidInput:
-        return None
-    return ref if ref.namespace == namespace else None
+    ref = named_object(what, namespace)
+    return ref if ref and ref.namespace == namespace else None
 
 
-def explainable(scene: Scene) -> list[str]:
+def explainable(scene: NamespaceSnapshot) -> list[str]:
     """Return all names that can be explained: objects, then pods and holders."""
     graph = WaitGraph(scene)
     jobs = {f"job/{each.job}" for status in scene.statuses for each in failures(status) if each.job}
     return [*(ref.id for ref in graph.refs()), *sorted({*graph.names(), *jobs})]
 
 
-def explain(scene: Scene, what: str) -> Explanation:
+def explain(scene: NamespaceSnapshot, what: str) -> Explanation:
     """Explain an object, a pod or a holder. Raises `NotFound` for an unknown name.
 
     A pod or a Job may be named as kubectl prints it: `pod/load-1`, `job/load`. One of a guest is

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, cast
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.live.caps import Cap, cap_of
-from konductor_core.gates.evaluate import reference_of
+from konductor_core.explain.live.caps import Cap, cap_of, lets_pass, terms
+from konductor_core.gates.evaluate import judge
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import GateStatus
@@ -24,25 +24,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from konductor_core.flows.reading.obstacles import Obstacle
-    from konductor_core.flows.reading.scenes import Scene
-    from konductor_core.models import Holder, Listener, LockSpec, SemaphoreSpec, Status, Waiter
+    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.models import Check, Holder, Listener, Status, Waiter
     from konductor_core.models.objects import Named
 
 __all__ = [
     "Absent",
     "Held",
     "Part",
-    "Unmet",
     "Wait",
     "WaitGraph",
     "aliases",
     "failures",
+    "fits",
     "has_failed",
     "is_lock",
     "is_paused",
     "outstanding",
     "resumes_by_itself",
-    "terms",
     "unmet",
 ]
 
@@ -143,7 +142,7 @@ class Part:
 class WaitGraph:
     """Leases and waits of a namespace. Objects that are waited for but do not exist have no status."""
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, scene: NamespaceSnapshot) -> None:
         self.namespace = scene.namespace
         self.unread = scene.unread
         self.failed_waits = scene.failed_waits
@@ -273,6 +272,16 @@ class WaitGraph:
         """Return all waits of the request that a wait belongs to; a request may name several objects."""
         return self._by_request.get(wait.request, [wait])
 
+    def members_of(self, held: Held) -> list[str]:
+        """Return the pods that share a lease, or that wait while their Job has it."""
+        return [pod for pod, holder in self.member_of.items() if holder == held.holder]
+
+    def maybe_missing(self, barrier: BarrierStatus) -> list[str]:
+        """Return the holders and waiters that may be the arrivals that a barrier misses, except its own waiters."""
+        others = {wait.root for wait in self.waits()} | {held.root for held in self.leases()}
+        others -= {wait.root for wait in self.waiting_for(barrier.ref)}
+        return sorted(filter(Absent(barrier).has, others))
+
     def is_capped(self, wait: Wait) -> bool:
         """True if the cap of its namespace leaves too few permits for a wait."""
         return wait.ref in self.caps and wait.place is not None and self.caps[wait.ref].is_exceeded_by(wait.place)
@@ -281,13 +290,19 @@ class WaitGraph:
         """True if other namespaces pass a wait: it is capped, or stands behind one of its namespace that is."""
         return wait.ref in self.caps and wait.place is not None and wait.place.position in self.caps[wait.ref].passed
 
+    def ahead_of(self, wait: Wait) -> Iterator[Wait]:
+        """Yield the waits before this one in its queue that it may not pass."""
+        status = self.statuses.get(wait.ref)
+        if wait.place is None or not isinstance(status, PermitStatus):
+            return
+        for earlier in self.queues[wait.ref][: wait.place.position - 1]:
+            competes = earlier.namespace == wait.namespace or not self.is_passed(earlier)
+            if competes and not lets_pass(status, earlier.since_ms):
+                yield earlier
+
     def held_in(self, ref: ObjectRef, namespace: str) -> list[Held]:
         """Return the leases that a guest has of an object; without a namespace, those of the object's own."""
         return [each for each in self.held[ref] if each.lease.namespace == namespace]
-
-    def holders(self) -> set[str]:
-        """Return the names of all holders and waiters, except those of commands that another holder runs."""
-        return {wait.root for wait in self.waits()} | {held.root for held in self.leases()}
 
     def names(self) -> dict[str, set[str]]:
         """Map each name that can be explained to its holders: a holder with or without suffix, a pod, or a Job."""
@@ -315,9 +330,10 @@ class WaitGraph:
     def refused_for(self, ref: ObjectRef) -> list[Obstacle]:
         """Return the Jobs that an object needs to open, and whose pods a quota refuses."""
         status = self.statuses.get(ref)
-        if getattr(status, "phase", "") not in {"Waiting", "Idle", "Pending"}:
+        if status is None or status.phase not in {"Waiting", "Idle", "Pending"}:
             return []
-        named = {each.object.id for each in unmet(status) if each.is_here} if isinstance(status, GateStatus) else set()
+        checks = unmet(status) if isinstance(status, GateStatus) else []
+        named = {check.ref.id for check in checks if check.namespace == self.namespace}
         return [each for each in self.obstacles.values() if each.who in named or ref.parent.id in each.owes]
 
     def parts(self) -> Iterator[Part]:
@@ -335,8 +351,8 @@ class WaitGraph:
                 found.setdefault(part.ref, part)
         return list(found.values())
 
-    def waits_of_members(self, status: WaitGroupStatus) -> list[Wait]:
-        """Return the waits of those for which a wait group waits."""
+    def waits_of_outstanding(self, status: Status) -> list[Wait]:
+        """Return the waits of the known participants for which a barrier or a wait group waits."""
         members = {text for each in outstanding(status) for text in (each.id, each.name)}
         return [wait for wait in self.waits() if not members.isdisjoint(aliases(wait.holder, wait.actor))]
 
@@ -390,7 +406,7 @@ def has_failed(status: Status | None) -> bool:
     """Tell if an object, or one of its participants, has failed. Of a keyed object only the keys can."""
     if status is None or (status.spec.keyed and not status.key):
         return False
-    return getattr(status, "phase", "") == "Failed" or bool(failures(status))
+    return status.phase == "Failed" or bool(failures(status))
 
 
 def outstanding(status: Status | None) -> Sequence[Named]:
@@ -408,14 +424,16 @@ def is_paused(status: Status | None) -> bool:
     return isinstance(status, PermitStatus) and (bool(status.pauses) or not terms(status).permits)
 
 
+def fits(status: PermitStatus, permits: int, in_use: int | None = None) -> bool:
+    """Tell if a request fits beside the permits `in_use`, by default those of all holders."""
+    if in_use is None:
+        in_use = sum(lease.permits for lease in status.holders)
+    return in_use + permits <= terms(status).permits
+
+
 def resumes_by_itself(status: Status) -> bool:
     """Tell if a paused object grants again without help."""
     return isinstance(status, PermitStatus) and bool(status.pause and status.pause.until_ms and terms(status).permits)
-
-
-def terms(status: PermitStatus) -> SemaphoreSpec | LockSpec:
-    """Return the spec. Every kind that grants permits has permits and a policy."""
-    return cast("SemaphoreSpec | LockSpec", status.spec)
 
 
 def is_lock(kind: str) -> bool:
@@ -423,29 +441,8 @@ def is_lock(kind: str) -> bool:
     return kind in {Kind.LEASE, Kind.MUTEX, Kind.ONCE}
 
 
-@dataclass(frozen=True, slots=True)
-class Unmet:
-    """A condition that a gate still waits for: an object, and the state or the least value it needs."""
-
-    object: ObjectRef
-    state: str
-    value: int | None
-    message: str
-    is_here: bool
-    """True for an object in the gate's own namespace."""
-
-    @property
-    def ref(self) -> ObjectRef | None:
-        """The object, if it is one of Konductor's in this namespace."""
-        return self.object if self.is_here and self.object.kind in set(Kind) else None
-
-
-def unmet(status: GateStatus) -> list[Unmet]:
+def unmet(gate: GateStatus) -> list[Check]:
     """Return the unmet conditions of a gate in their order; all of them if they were never evaluated."""
-    rows = [(each.ref, each.state, each.value, each.message) for each in status.checks if not each.met]
-    if not status.checks:
-        rows = [
-            (reference_of(each, status.namespace), each.wanted, each.value, "not evaluated yet")
-            for each in status.spec.conditions
-        ]
-    return [Unmet(*row, is_here=row[0].namespace == status.namespace) for row in rows]
+    if gate.checks:
+        return [check for check in gate.checks if not check.met]
+    return [replace(check, message="not evaluated yet") for check in judge(gate.spec, gate.namespace, {}).checks]

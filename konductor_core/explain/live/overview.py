@@ -17,7 +17,7 @@ from konductor_core.values.durations import about, rfc3339
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from konductor_core.flows.reading.scenes import Scene
+    from konductor_core.flows.reading.scenes import NamespaceSnapshot
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Overview", "Stuck", "overview", "overview_of"]
@@ -62,7 +62,7 @@ class Overview:
         }
 
 
-def overview(scene: Scene) -> Overview:
+def overview(scene: NamespaceSnapshot) -> Overview:
     """Return everything that waits in a namespace."""
     return overview_of(WaitGraph(scene))
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
 from konductor_core.errors import did_you_mean
-from konductor_core.explain.live.graph import Absent, Wait, unmet
+from konductor_core.explain.live.graph import Wait, unmet
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
@@ -103,11 +103,11 @@ def recovery(failed: Sequence[FailedWork], statuses: Iterable[Status]) -> list[R
     """Return the step that follows the repair of a cause, if Jobs or objects have failed because of it."""
     if failed:
         return [_rerun(failed[0])]
-    refs = [status.ref for status in statuses if getattr(status, "phase", "") == "Failed"]
-    return [Remedy(f"once the cause is fixed, let {ref.id} wait again", _reopening(ref)) for ref in refs[:2]]
+    refs = [status.ref for status in statuses if status.phase == "Failed"]
+    return [Remedy(f"once the cause is fixed, let {ref.id} wait again", _reopen_command(ref)) for ref in refs[:2]]
 
 
-def _reopening(ref: ObjectRef) -> str:
+def _reopen_command(ref: ObjectRef) -> str:
     return _koncli(ref, "reset" if ref.kind == Kind.GATE else "reopen")
 
 
@@ -116,7 +116,7 @@ def _rerun(work: FailedWork) -> Remedy:
     if work.failure and work.failure.is_superseded:
         return Remedy("end the Jobs that still wait for it: a newer run has taken over")
     if not job or (job == work.name and not work.failure):
-        reopen = _reopening(ref) if not work.failure else ""
+        reopen = _reopen_command(ref) if not work.failure else ""
         return Remedy(f"once the cause is fixed, start {work.name} again; it has no Job", reopen)
     is_run = work.failure and work.failure.cron_job and ref.key and not ref.key.startswith("-")
     what = ("--run", ref.key) if is_run else (f"job/{job}",)
@@ -199,8 +199,7 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
         case BarrierStatus(phase="Waiting") | WaitGroupStatus(phase="Waiting" | "Idle"):
             yield Remedy("see whether all Jobs were created", _kubectl(ref.namespace, "get", "jobs"), "inspect")
             yield Remedy("start the work that is missing, or correct the name at which it arrives")
-            at_it = {wait.root for wait in graph.waiting_for(ref)}
-            if isinstance(status, BarrierStatus) and not any(map(Absent(status).has, graph.holders() - at_it)):
+            if isinstance(status, BarrierStatus) and not graph.maybe_missing(status):
                 yield Remedy("arrive for work that is done", _koncli(ref, "arrive", "ID"), "override", EARLY_START)
         case GateStatus() if status.phase != "Open":
             yield from _of_gate(status)
@@ -209,7 +208,7 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
 def _of_gate(gate: GateStatus) -> Iterator[Remedy]:
     conditions = [] if gate.override else unmet(gate)
     for condition in sorted(conditions, key=lambda each: not each.message.startswith("Failed"))[:1]:
-        target = condition.object
+        target = condition.ref
         if condition.message == "does not exist":
             yield Remedy(f"create {target.id}, or correct its name in the gate")
         elif target.kind == "Job" and condition.message.startswith("Failed"):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
-from konductor_core.explain.live.caps import cap_of
-from konductor_core.explain.live.graph import is_lock, terms, unmet
+from konductor_core.explain.live.caps import cap_of, terms
+from konductor_core.explain.live.graph import is_lock, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import GateStatus
@@ -230,7 +230,7 @@ def failed(failures: Sequence[Failure]) -> str:
 def lacking(status: Status) -> str:
     """Return the clause on what an object lacks that no known Job or pod is about to give it."""
     if isinstance(status, GateStatus):
-        return "".join(f"; it needs {each.object.id} {each.state}: {each.message}" for each in unmet(status)[:3])
+        return "".join(f"; it needs {each.ref.id} {each.state}: {each.message}" for each in unmet(status)[:3])
     return "; no Job or pod is known to bring them" if isinstance(status, BarrierStatus) else ""
 
 

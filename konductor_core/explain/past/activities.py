@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Event
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["ACTS", "ARRIVALS", "Activity", "Cause", "Replay"]
+__all__ = ["ACTS", "ARRIVALS", "Activity", "Replay", "Trigger"]
 
 ARRIVALS: Final = frozenset({"arrived", "finished"})
 """Types of events by which a participant lets an object open."""
@@ -27,7 +27,7 @@ Doing: TypeAlias = Literal["waited", "held", "arrived", "started", "failed"]
 
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class Trigger:
     """The event that ended a wait, and the `actor` who brought it about, if one did."""
 
     at_ms: int
@@ -51,7 +51,7 @@ class Activity:
     end_ms: int | None
     outcome: str = ""
     permits: int = 1
-    cause: Cause | None = None
+    cause: Trigger | None = None
 
 
 @dataclass(slots=True)
@@ -89,7 +89,7 @@ class Replay:
             for each in graph.held.get(ref, ())
             if each.lease.since_ms <= before_ms
         }
-        self._cause: Cause | None = None
+        self._cause: Trigger | None = None
         self._listened: list[Event] = []
         self._survivors: dict[str, int] = {}
         """The index in `found` of the leases that ended with their object. A successor may take them over."""
@@ -113,7 +113,7 @@ class Replay:
             holder = holder.rpartition("#")[0] or holder
         if begun := self._queue.pop(holder, None):
             self._add("waited", holder, begun, event)
-        self._cause = Cause(event.at_ms, event.type, holder)
+        self._cause = Trigger(event.at_ms, event.type, holder)
 
     def grant(self, event: Event) -> None:
         """End a wait, if there was one, and begin a lease."""
@@ -123,7 +123,7 @@ class Replay:
             self._add("waited", holder, begun, event, cause)
         if self._counts_starts:
             end_ms = max(event.at_ms, event.until_ms or 0)
-            self._found("started", holder, event.at_ms, end_ms, outcome="started", permits=event.permits or 1)
+            self.found.append(Activity(holder, self.ref, "started", event.at_ms, end_ms, "started", event.permits or 1))
             return
         known = self._held.pop(holder, None)
         if known and known.token != event.token:
@@ -146,7 +146,7 @@ class Replay:
                 self.found[survivor] = replace(self.found[survivor], end_ms=event.at_ms, outcome=event.type)
             elif lease or (self._is_cut and not self._counts_starts):
                 self._add("held", holder, lease or _Begun(self._first_ms), event)
-            self._cause = Cause(event.at_ms, event.type, holder, event.detail or "")
+            self._cause = Trigger(event.at_ms, event.type, holder, event.detail or "")
         if event.type == "completed":
             for waiter, begun in self._queue.items():
                 self._add("waited", waiter, begun, event, self._cause)
@@ -172,17 +172,17 @@ class Replay:
             for holder, begun in self._queue.items():
                 self._add("waited", holder, begun, event)
             self._queue.clear()
-        self._cause = Cause(event.at_ms, event.type)
+        self._cause = Trigger(event.at_ms, event.type)
 
     def arrive(self, event: Event) -> None:
         """Note an arrival, or that a member is done."""
-        self._cause = Cause(event.at_ms, event.type, event.who)
+        self._cause = Trigger(event.at_ms, event.type, event.who)
         self._arriving_ms = self._arriving_ms or event.at_ms
-        self._found("arrived", event.who, event.at_ms, event.at_ms, outcome=event.type)
+        self.found.append(Activity(event.who, self.ref, "arrived", event.at_ms, event.at_ms, event.type))
 
     def fail(self, event: Event) -> None:
         """Note that a participant has failed."""
-        self._found("failed", event.who, event.at_ms, event.at_ms, outcome="failed")
+        self.found.append(Activity(event.who, self.ref, "failed", event.at_ms, event.at_ms, "failed"))
 
     def listen(self, event: Event) -> None:
         """Note a wait that the next opening or failure ends."""
@@ -192,52 +192,39 @@ class Replay:
         """End the waits that the events before this one have."""
         cause = self._cause
         if cause is None or self.ref.kind == Kind.GATE or event.type == "failed":
-            cause = Cause(event.at_ms, event.type, "", event.detail or "")
+            cause = Trigger(event.at_ms, event.type, "", event.detail or "")
         for each in self._listened:
             holder, start_ms = each.holder or "", min(each.since_ms or each.at_ms, each.at_ms)
             if each.name:
                 self.pods[holder] = holder_in(self.ref.namespace, guest_of(holder, self.ref.namespace), each.name)
-            self._found("waited", holder, start_ms, each.at_ms, outcome=event.type, cause=cause)
+            self.found.append(Activity(holder, self.ref, "waited", start_ms, each.at_ms, event.type, cause=cause))
         self._listened.clear()
         self._opened_ms = event.at_ms
         if self._arriving_ms:
             self.arriving.append((self._arriving_ms, event.at_ms))
             self._arriving_ms = 0
 
-    def _found(
-        self,
-        kind: Doing,
-        actor: str,
-        start_ms: int,
-        end_ms: int | None,
-        *,
-        outcome: str = "",
-        permits: int = 1,
-        cause: Cause | None = None,
-    ) -> None:
-        self.found.append(Activity(actor, self.ref, kind, start_ms, end_ms, outcome, permits, cause))
-
-    def _add(self, kind: Doing, holder: str, begun: _Begun, end: Event, cause: Cause | None = None) -> None:
+    def _add(self, kind: Doing, holder: str, begun: _Begun, end: Event, cause: Trigger | None = None) -> None:
         # An expiry is noticed later, by the next function.
         end_ms = min(end.at_ms, end.until_ms or end.at_ms) if end.type in {"expired", "lapsed"} else end.at_ms
         start_ms = min(begun.start_ms, end_ms)
-        self._found(kind, holder, start_ms, end_ms, outcome=end.type, permits=begun.permits, cause=cause)
+        self.found.append(Activity(holder, self.ref, kind, start_ms, end_ms, end.type, begun.permits, cause))
 
     # ------------------------------------------------------------------ the present
 
     def _finish(self, graph: WaitGraph) -> None:
         """Add what lasts still."""
         for holder, begun in self._held.items():
-            self._found("held", holder, begun.start_ms, None, permits=begun.permits)
+            self.found.append(Activity(holder, self.ref, "held", begun.start_ms, None, permits=begun.permits))
         for holder, begun in self._queue.items():
-            self._found("waited", holder, begun.start_ms, None, permits=begun.permits)
+            self.found.append(Activity(holder, self.ref, "waited", begun.start_ms, None, permits=begun.permits))
         for held in graph.held.get(self.ref, ()):
             if held.holder in self._survivors:
                 at = self._survivors[held.holder]
                 self.found[at] = replace(self.found[at], end_ms=None, outcome="")
         for wait in graph.listeners.get(self.ref, ()):
             if wait.since_ms > self._opened_ms:
-                self._found("waited", wait.holder, wait.since_ms, None)
+                self.found.append(Activity(wait.holder, self.ref, "waited", wait.since_ms, None))
 
 
 ACTS: Final[Mapping[str, Callable[[Replay, Event], None]]] = {

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 __all__ = [
     "OBJECTS_READ",
     "Awaited",
-    "Scene",
+    "NamespaceSnapshot",
+    "named_object",
     "read_awaited",
     "read_failed_waits",
     "read_hosts",
@@ -38,7 +39,7 @@ __all__ = [
 ]
 
 OBJECTS_READ: Final = 2_000
-"""The limit of objects that are read. `Scene.unread` counts the others."""
+"""The limit of objects that are read. `NamespaceSnapshot.unread` counts the others."""
 
 WAITERS_READ: Final = 1_000
 """The limit of waiters that are read of each object."""
@@ -70,7 +71,7 @@ class Awaited:
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class NamespaceSnapshot:
     """The objects of a namespace. Each snapshot is consistent, but they were read one after the other.
 
     `failed_waits` has the failed objects by the pods whose waits have ended there. `hosts` are the namespaces that are
@@ -83,11 +84,11 @@ class Scene:
     awaited: Awaited = Awaited()
     unread: int = 0
     failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
-    hosts: tuple[Scene, ...] = ()
+    hosts: tuple[NamespaceSnapshot, ...] = ()
     unknown_pods: frozenset[str] = frozenset()
 
 
-def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
+def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[NamespaceSnapshot]:
     """Read the objects of a namespace, and keys that are in use. `first` comes before all others.
 
     Raises `Unavailable`.
@@ -109,7 +110,7 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Scene]:
     awaited = yield from read_awaited(namespace)
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
-    return Scene(namespace, tuple(statuses), awaited, unread, failed_waits, unknown_pods=unknown)
+    return NamespaceSnapshot(namespace, tuple(statuses), awaited, unread, failed_waits, unknown_pods=unknown)
 
 
 def _keys_behind_gates(statuses: list[Status]) -> list[ObjectRef]:
@@ -139,16 +140,16 @@ def _pods_in_the_way(statuses: Iterable[Status]) -> list[str]:
     return list(dict.fromkeys([*endless, *awaited]))
 
 
-def read_with_hosts(namespace: str, what: str = "") -> Flow[Scene]:
+def read_with_hosts(namespace: str, what: str = "") -> Flow[NamespaceSnapshot]:
     """Read a namespace and its hosts. `what` may name an object that comes first. Raises `Unavailable`."""
-    scene = yield from read_scene(namespace, _named(what, namespace))
+    scene = yield from read_scene(namespace, named_object(what, namespace))
     return replace(scene, hosts=tuple((yield from read_hosts(namespace, what))))
 
 
 def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
     """Read whose waits the failed ones of these objects have ended. Raises `Unavailable`."""
     found: dict[str, ObjectRef] = {}
-    for status in [status for status in statuses if getattr(status, "phase", "") == "Failed"][:LATEST_READ]:
+    for status in [status for status in statuses if status.phase == "Failed"][:LATEST_READ]:
         history = yield from events(
             ObjectKeys(status.namespace, status.kind, status.name, status.key), ITEMS_READ, None
         )
@@ -156,14 +157,15 @@ def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
     return found
 
 
-def _named(what: str, namespace: str) -> ObjectRef | None:
+def named_object(what: str, namespace: str) -> ObjectRef | None:
+    """Parse the name of an object; return None for any other text."""
     try:
         return ObjectRef.parse(what, namespace)
     except InvalidInput:
         return None
 
 
-def read_hosts(guest: str, what: str = "") -> Flow[list[Scene]]:
+def read_hosts(guest: str, what: str = "") -> Flow[list[NamespaceSnapshot]]:
     """Read the shared namespaces that a guest has access to, except those that Redis refuses this user.
 
     `what` may name an object that comes first. Raises `Unavailable`.
@@ -171,9 +173,9 @@ def read_hosts(guest: str, what: str = "") -> Flow[list[Scene]]:
     scenes = []
     for host in (yield from hosts(guest)):
         try:
-            scenes.append((yield from read_scene(host, _named(what, host))))
+            scenes.append((yield from read_scene(host, named_object(what, host))))
         except Unreadable:  # all its guests write there, and none may keep another from explaining its own namespace
-            scenes.append(Scene(host, (), unread=1))
+            scenes.append(NamespaceSnapshot(host, (), unread=1))
         except Unavailable as error:
             if error.passing or not error.answered:
                 raise
@@ -203,7 +205,7 @@ def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
     more = {named}
     if kind.opens and kind is not Kind.ONCE and used.total > len(found):
         latest = yield from read_keys(ObjectKeys(ref.namespace, kind, ref.name), 0, LATEST_READ, items=0)
-        more |= {s.key for s in latest.statuses if getattr(s, "failures", ()) or getattr(s, "phase", "") == "Failed"}
+        more |= {s.key for s in latest.statuses if getattr(s, "failures", ()) or s.phase == "Failed"}
     for key in sorted(more - {"", *(status.key for status in found)}):
         with suppress(NotFound):
             keys = ObjectKeys(ref.namespace, kind, ref.name, key)

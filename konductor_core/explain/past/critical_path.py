@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.past.runs import Run
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Link", "decisive"]
+__all__ = ["PathStep", "critical_path"]
 
 LINKS_MOST: Final = 30
 LEAST_SHARE: Final = 0.01
@@ -31,14 +31,14 @@ LEAST_SHARE: Final = 0.01
 
 
 @dataclass(frozen=True, slots=True)
-class Link:
+class PathStep:
     """One activity of the chain, in a sentence. The next link is the reason for its end."""
 
     activity: Activity
     text: str
 
 
-def decisive(run: Run, past: History, graph: WaitGraph) -> list[Link]:
+def critical_path(run: Run, past: History, graph: WaitGraph) -> list[PathStep]:
     """Return the chain, from what ended last back to the beginning. Other runs may have links in it."""
     return list(_Search(run, past, graph).links())
 
@@ -60,7 +60,7 @@ class _Search:
     def _until(self, end_ms: int | None) -> int:
         return self._now_ms if end_ms is None else end_ms
 
-    def links(self) -> Iterator[Link]:
+    def links(self) -> Iterator[PathStep]:
         """Yield the links."""
         seen: set[int] = set()
         each: Activity | None = self._last()
@@ -68,7 +68,7 @@ class _Search:
             seen.add(id(each))
             self._refs.add(each.ref)
             was_last = each.kind != "waited" and each.end_ms is not None
-            yield Link(each, f"{each.actor} {'was the last: it ' if was_last else ''}{deed(self._graph, each)}")
+            yield PathStep(each, f"{each.actor} {'was the last: it ' if was_last else ''}{deed(self._graph, each)}")
             each = self._before(each)
 
     def _before(self, each: Activity) -> Activity | None:
