@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.models import BarrierStatus, WaitGroupStatus
 from konductor_core.values.durations import SECOND
-from konductor_core.work.jobs import size_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -111,5 +110,5 @@ class JobArrivals:
             [arrival for arrival in arrivals if _is_pod_of(arrival, self._job.name)]
             for arrivals in self._arrivals.values()
         ]
-        is_complete = all(len(pool) >= size_of(self._job.spec) for pool in pools)
+        is_complete = all(len(pool) >= self._job.size for pool in pools)
         return [arrival for pool in pools for arrival in pool] if is_complete else []

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from copy import deepcopy
-from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX, JOB_NAME, JOB_UID, PREFIX, WORK
+from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK
 from konductor_core.pods.coordination import Coordination
 from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import JOB_INDEX, KubeJob, KubeObject, KubePod, job_labels
 from konductor_core.work.attempts import called
 from konductor_core.work.jobs import pod_of, ranges_of, ranges_text
 from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
@@ -23,12 +23,8 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 
-_ADDED_LABELS: Final = frozenset({"controller-uid", "job-name", JOB_UID, JOB_NAME})
-"""The labels that the API server gives to a Job and its pods."""
 
-
-@dataclass(slots=True)
-class PipelineJob:
+class PipelineJob(KubeJob):
     """A Job of the API, or one that does not exist. Raises `InvalidInput` if its annotations are invalid.
 
     A Job that an interrupted rerun has deleted has `deleted_ms`. One that was deleted after it had failed is known by
@@ -37,29 +33,33 @@ class PipelineJob:
     the annotations of all its pods acquire.
     """
 
-    body: Json
-    cron_job: Json | None = None
-    pods: Sequence[Json] = ()
-    failure: Failure | None = None
-    deleted_ms: int | None = None
-    work: str = ""
-    run: str = field(init=False)
-    arrive_on: str = field(init=False)
-    annotated_waits: set[ObjectRef] = field(init=False)
-    waits: set[ObjectRef] = field(init=False)
-    arrives: set[ObjectRef] = field(init=False)
-    mutexes: set[ObjectRef] = field(init=False)
-    _arrival_ids: list[dict[ObjectRef, str]] = field(init=False)
-
-    def __post_init__(self) -> None:
-        noted = (work for pod in self.pods if (work := _annotations(pod).get(WORK)))
-        self.work = self.work or next(noted, None) or work_of(self.body["metadata"], self.cron_job)
-        annotations = _annotations(self.spec["template"])
+    def __init__(
+        self,
+        body: Json,
+        cron_job: Json | None = None,
+        pods: Sequence[KubePod] = (),
+        *,
+        failure: Failure | None = None,
+        deleted_ms: int | None = None,
+        work: str = "",
+    ) -> None:
+        super().__init__(body)
+        self.cron_job = cron_job
+        self.pods = pods
+        self.failure = failure
+        self.deleted_ms = deleted_ms
+        if failure:
+            self.ended_ms = failure.at_ms
+        noted = (pod.annotations[WORK] for pod in pods if pod.annotations.get(WORK))
+        self.work: str = work or next(noted, None) or work_of(self.metadata, cron_job)
+        annotations = self.template.annotations
         differs_by_index = any(JOB_INDEX in text for name, text in annotations.items() if name.startswith(PREFIX))
-        self.annotated_waits, self.waits, self._arrival_ids = set(), set(), []
+        self.annotated_waits: set[ObjectRef] = set()
+        self.waits: set[ObjectRef] = set()
+        self._arrival_ids: list[dict[ObjectRef, str]] = []
         mutexes = []
         for index in self.indexes if differs_by_index and self.indexes else [0]:
-            pod = pod_of(self.body, self.cron_job, index)
+            pod = pod_of(self, cron_job, index)
             asked = Coordination.from_annotations(pod["metadata"]["annotations"])
             steps = list(called(pod["spec"], self.namespace))
             self.run, self.arrive_on = asked.run, asked.arrive_on if asked.arrives else "command"
@@ -78,37 +78,16 @@ class PipelineJob:
     def scheduled(cls, cron_job: Json, moment: datetime, failure: Failure | None = None) -> PipelineJob:
         """Return the Job that a CronJob would make for a time, or in place of the deleted Job of a `failure`."""
         local, own = local_time(moment, cron_job), cron_job["metadata"]
-        template = cron_job["spec"]["jobTemplate"]
+        template = KubeObject(cron_job["spec"]["jobTemplate"])
         owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": own["name"], "uid": own["uid"]}
         metadata = {
             "name": failure.job if failure else job_name(own["name"], local),
             "namespace": own["namespace"],
-            "labels": _labels(template),
-            "annotations": {**_annotations(template), BY_HAND: "manual", SCHEDULED: local.isoformat()},
+            "labels": template.labels,
+            "annotations": {**template.annotations, BY_HAND: "manual", SCHEDULED: local.isoformat()},
             "ownerReferences": [{**owner, "controller": True}],
         }
-        return cls({"metadata": metadata, "spec": template["spec"]}, cron_job, failure=failure)
-
-    @property
-    def name(self) -> str:
-        """The name of the Job."""
-        return str(self.body["metadata"]["name"])
-
-    @property
-    def namespace(self) -> str:
-        """The namespace of the Job."""
-        return str(self.body["metadata"]["namespace"])
-
-    @property
-    def uid(self) -> str:
-        """The uid of the Job; empty for one that is made from its CronJob."""
-        return str(self.body["metadata"].get("uid", ""))
-
-    @property
-    def spec(self) -> Json:
-        """The spec of the Job."""
-        spec: Json = self.body["spec"]
-        return spec
+        return cls({"metadata": metadata, "spec": template.spec}, cron_job, failure=failure)
 
     @property
     def exists(self) -> bool:
@@ -123,32 +102,7 @@ class PipelineJob:
     @property
     def indexes(self) -> range:
         """All indexes; none unless the Job is Indexed."""
-        return range(self.completions if self.spec.get("completionMode") == "Indexed" else 0)
-
-    @property
-    def outcome(self) -> str:
-        """`Complete` or `Failed`; empty for a Job that has not ended, or does not exist."""
-        return str(_final_condition(self.body).get("type", ""))
-
-    @property
-    def reason(self) -> str:
-        """Why the Job has ended, such as `BackoffLimitExceeded`."""
-        return str(_final_condition(self.body).get("reason", ""))
-
-    @property
-    def message(self) -> str:
-        """The details of that, such as the container that has met a rule of its `podFailurePolicy`."""
-        return str(_final_condition(self.body).get("message", ""))
-
-    @property
-    def created_ms(self) -> int:
-        """When the Job was created; 0 if that is unknown."""
-        return time_ms(self.body["metadata"].get("creationTimestamp"))
-
-    @property
-    def ended_ms(self) -> int:
-        """When the Job ended; 0 if that is unknown."""
-        return self.failure.at_ms if self.failure else time_ms(_final_condition(self.body).get("lastTransitionTime"))
+        return range(self.completions if self.is_indexed else 0)
 
     @property
     def is_active(self) -> bool:
@@ -161,18 +115,10 @@ class PipelineJob:
         return self.outcome == "Failed" or not self.exists
 
     @property
-    def controller(self) -> str:
-        """The object that manages the Job, such as `jobset/train`, unless that is a CronJob."""
-        for owner in self.body["metadata"].get("ownerReferences") or ():
-            if owner.get("controller") and owner["kind"] != "CronJob":
-                return f"{owner['kind'].lower()}/{owner['name']}"
-        return ""
-
-    @property
     def complete_indexes(self) -> set[int]:
         """The indexes that have succeeded, in this attempt or before."""
-        now = (self.body.get("status") or {}).get("completedIndexes")
-        before = _annotations(self.spec["template"]).get(DONE_INDEXES)
+        now = self.status.get("completedIndexes")
+        before = self.template.annotations.get(DONE_INDEXES)
         ranges = [span for text in (now, before) if text for span in ranges_of(text)]
         return {index for first, last in ranges for index in self.indexes[first : last + 1]}
 
@@ -182,26 +128,26 @@ class PipelineJob:
 
     def manifest(self, kept_indexes: Collection[int] = ()) -> Json:
         """Return the next attempt: the same participant in the same run. The kept indexes do no work."""
-        own, spec = self.body["metadata"], deepcopy(self._next_spec())
-        template = spec["template"]
-        labels, annotations = _labels(template), _annotations(template)
+        spec = deepcopy(dict(self._next_spec()))
+        template = KubePod(spec["template"])
+        labels, annotations = dict(template.labels), dict(template.annotations)
         if not spec.get("manualSelector"):
             spec.pop("selector", None)
             labels = _without_added(labels)
         annotations.pop(DONE_INDEXES, None)
         if kept_indexes:
             annotations[DONE_INDEXES] = ranges_text(kept_indexes)
-        template["metadata"] = {**(template.get("metadata") or {}), "labels": labels, "annotations": annotations}
+        spec["template"]["metadata"] = {**template.metadata, "labels": labels, "annotations": annotations}
         metadata = {
             "name": self.name,
             "namespace": self.namespace,
-            "labels": _without_added(_labels(self.body)),
-            "annotations": {**self._time_annotations(), **_annotations(self.body)},
-            "ownerReferences": [{**owner, "blockOwnerDeletion": False} for owner in own.get("ownerReferences") or ()],
+            "labels": _without_added(self.labels),
+            "annotations": {**self._time_annotations(), **self.annotations},
+            "ownerReferences": [{**owner, "blockOwnerDeletion": False} for owner in self.owners],
         }
         return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
-    def _next_spec(self) -> Json:
+    def _next_spec(self) -> Mapping[str, Any]:
         """Return the CronJob's present spec, with any fix, as long as it does the same work; else the Job's own."""
         if self.cron_job is None:
             return self.spec
@@ -214,9 +160,8 @@ class PipelineJob:
 
     def _time_annotations(self) -> dict[str, str]:
         """Return the annotations that keep a Job in its run, however much later it is repeated."""
-        metadata = self.body["metadata"]
-        annotations = {FIRST_CREATED: created} if (created := metadata.get("creationTimestamp")) else {}
-        if SCHEDULED not in _annotations(self.body) and (moment := time_of(self.work, cron_job_of(metadata))):
+        annotations = {FIRST_CREATED: created} if (created := self.metadata.get("creationTimestamp")) else {}
+        if SCHEDULED not in self.annotations and (moment := time_of(self.work, cron_job_of(self.metadata))):
             annotations |= {SCHEDULED: moment.isoformat(), BY_HAND: "manual"}
         return annotations
 
@@ -226,15 +171,16 @@ def trial_pod(manifest: Json, cron_job: Json | None, index: int) -> Json:
 
     The webhook cannot look up a Job that does not exist yet, so the annotations have values in place of variables.
     """
-    name, spec, uid = manifest["metadata"]["name"], manifest["spec"], "00000000-0000-0000-0000-000000000000"
-    labels, pod_spec = _labels(spec["template"]), dict(spec["template"]["spec"])
-    if not spec.get("manualSelector"):
-        labels |= {"job-name": name, JOB_NAME: name, "controller-uid": uid, JOB_UID: uid}
-    if spec.get("completionMode") == "Indexed":
+    job = KubeJob(manifest)
+    name, uid = job.name, "00000000-0000-0000-0000-000000000000"
+    labels, pod_spec = dict(job.template.labels), dict(job.template.spec)
+    if not job.spec.get("manualSelector"):
+        labels |= job_labels(name, uid)
+    if job.is_indexed:
         labels[JOB_INDEX] = str(index)
         pod_spec["hostname"] = f"{name}-{index}"
-    template = {"metadata": {"labels": labels, "annotations": _annotations(spec["template"])}}
-    pod = pod_of({**manifest, "spec": {**spec, "template": template}}, cron_job, index)
+    template = {"metadata": {"labels": labels, "annotations": job.template.annotations}}
+    pod = pod_of(KubeJob({**manifest, "spec": {**job.spec, "template": template}}), cron_job, index)
     metadata = {
         "generateName": f"{name}-",
         "labels": labels,
@@ -260,30 +206,5 @@ def time_of(work: str, cron_job: str) -> datetime | None:
     return datetime.fromtimestamp(60 * int(minutes), UTC) if cron_job and is_timed else None
 
 
-def time_ms(text: str | None) -> int:
-    """Return a time of the Kubernetes API in ms since 1970; 0 for none."""
-    return int(datetime.fromisoformat(text).timestamp()) * 1000 if text else 0
-
-
-def has_ended(body: Json) -> bool:
-    """Tell if a Job of the API is complete or has failed."""
-    return bool(_final_condition(body))
-
-
-def _final_condition(body: Json) -> Json:
-    for condition in (body.get("status") or {}).get("conditions") or ():
-        if condition["type"] in {"Complete", "Failed"} and condition["status"] == "True":
-            return dict(condition)
-    return {}
-
-
-def _labels(document: Json) -> dict[str, str]:
-    return dict((document.get("metadata") or {}).get("labels") or {})
-
-
-def _annotations(document: Json) -> dict[str, str]:
-    return dict((document.get("metadata") or {}).get("annotations") or {})
-
-
 def _without_added(labels: Mapping[str, str]) -> dict[str, str]:
-    return {name: value for name, value in labels.items() if name not in _ADDED_LABELS}
+    return {name: value for name, value in labels.items() if name not in job_labels("", "")}

@@ -62,7 +62,7 @@ class Start:
         """Why the Job is started, and which indexes it keeps."""
         job = self.job
         failed = "has failed in its wait" if self.is_victim else "has failed"
-        why = f"{failed}: {job.reason}" if job.uid else f"for {job.body['metadata']['annotations'][SCHEDULED]}"
+        why = f"{failed}: {job.reason}" if job.uid else f"for {job.annotations[SCHEDULED]}"
         detail = f"keeps indexes {ranges_text(self.kept_indexes)}" if self.kept_indexes else self.note
         return f"{why}; {detail}" if detail else why
 
@@ -166,8 +166,8 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
     """Return why a Job is not started again, or nothing."""
     if not job.is_due:
         return "is complete" if job.outcome else "has not ended"
-    if job.controller:
-        return f"has failed, and belongs to {job.controller}: run that again"
+    if job.manager:
+        return f"has failed, and belongs to {job.manager}: run that again"
     if was_superseded(job, lambda ref: namespace.read(ref, "")):
         return _SUPERSEDED
     last = max([job, *attempts(namespace.jobs.values(), job)], key=_rank)

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from koncli.rerun.ownership import Dependent, Owned
     from koncli.rerun.plan import Start
     from koncli.rerun.state import ClusterState
+    from konductor_core.values.kube_objects import KubePod
 
 _STAND_IN: Final = "konductor-done-before"
 """The container that the webhook puts in place of the work of a kept index."""
@@ -37,7 +38,7 @@ class Replacement:
 
     job: PipelineJob
     manifest: Json | None = None
-    pods: Sequence[Json] = ()
+    pods: Sequence[KubePod] = ()
     dependents: list[Dependent] = field(default_factory=list)
 
 
@@ -146,12 +147,12 @@ class Preflight:
             if not is_complete:
                 self._warn("you cannot list every kind: if a failed Job owns such an object, it stays without an owner")
         known = {dependent.id for dependent in replacement.dependents}
-        owned = dependents_of(job.uid, {pod["metadata"]["uid"] for pod in replacement.pods}, self._owned)
+        owned = dependents_of(job.uid, {pod.uid for pod in replacement.pods}, self._owned)
         replacement.dependents += [dependent for dependent in owned if dependent.id not in known]
 
     def _may_delete_pods(self, job: PipelineJob) -> bool:
         try:
-            self._api.delete_pods([job.pods[0]["metadata"]["name"]], dry_run=True)
+            self._api.delete_pods([job.pods[0].name], dry_run=True)
         except (Forbidden, Rejected) as error:
             if job.spec.get("manualSelector"):
                 message = f"the new job/{job.name} would adopt the failed pods by its manualSelector: {error.message}"
@@ -186,7 +187,7 @@ def _is_injected(job: PipelineJob) -> bool:
     if not Coordination.from_annotations(annotations).inject:
         return False
     if job.pods:
-        return all(COORDINATED_LABEL in (pod["metadata"].get("labels") or {}) for pod in job.pods)
+        return all(COORDINATED_LABEL in pod.labels for pod in job.pods)
     return any(name.startswith(PREFIX) for name in annotations)
 
 

@@ -33,13 +33,13 @@ def delete_jobs(
     failed = [step for step in steps if step.manifest and step.job.exists]
     repair = sorted({*chosen, *(step.job.name for step in steps)})
     for step in failed:
-        saved.write(SavedJob(step.job.body, step.dependents, repair, step.job.work, now_ms))
+        saved.write(SavedJob(dict(step.job.body), step.dependents, repair, step.job.work, now_ms))
     for step in failed:
-        uids = {step.job.uid, *(pod["metadata"]["uid"] for pod in step.pods)}
+        uids = {step.job.uid, *(pod.uid for pod in step.pods)}
         for dependent in step.dependents:  # the garbage collector may not know a new kind or object yet
             api.change_owners(dependent, partial(without_owners, uids=uids))
     for step in failed:
-        api.delete_pods([pod["metadata"]["name"] for pod in step.pods])
+        api.delete_pods([pod.name for pod in step.pods])
         api.delete_job(step.job.name, step.job.uid)
     for step in failed:
         api.await_deletion(step.job.name, step.job.uid)

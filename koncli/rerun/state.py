@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
 from koncli.rerun.cron import check_scheduled
-from koncli.rerun.jobs import PipelineJob, has_ended, time_of
+from koncli.rerun.jobs import PipelineJob, time_of
 from koncli.rerun.plan import attempts
 from koncli.rerun.victims import History
 from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
@@ -20,6 +20,7 @@ from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_k
 from konductor_core.models import GateStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_core.values.names import check_key, check_name
 from konductor_core.work.schedules import cron_job_of
 
@@ -87,8 +88,8 @@ class ClusterState:
 
     def active_jobs(self, cron_job: str) -> list[str]:
         """Return the names of a CronJob's Jobs that have not ended."""
-        bodies = self.bodies.items()
-        return [name for name, body in bodies if cron_job_of(body["metadata"]) == cron_job and not has_ended(body)]
+        jobs = map(KubeJob, self.bodies.values())
+        return [job.name for job in jobs if cron_job_of(job.metadata) == cron_job and not job.outcome]
 
     def of_run(self) -> list[PipelineJob]:
         """Return the Jobs of the run. Raises `NotFound` if nothing belongs to it."""
@@ -128,10 +129,8 @@ class ClusterState:
 
     def _add_jobs(self, pods: list[Json]) -> None:
         pods_by_job = defaultdict(list)
-        for pod in pods:
-            for owner in pod["metadata"].get("ownerReferences") or ():
-                if owner.get("controller"):
-                    pods_by_job[owner["uid"]].append(pod)
+        for pod in map(KubePod, pods):
+            pods_by_job[pod.controlling_job.uid].append(pod)
         for name, body in ({name: saved.body for name, saved in self.saved.items()} | self.bodies).items():
             metadata, saved = body["metadata"], self.saved.get(name)
             try:

@@ -9,21 +9,22 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from koncli.rerun.jobs import time_ms
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import Failed, Superseded, WaitTimeout
 from konductor_core.models import MutexStatus
-from konductor_core.pods.annotations import ACQUIRER, JOB_INDEX, SCHEDULING_GATE
+from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
 from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import KubePod, moment_ms
 from konductor_core.work.attempts import called, exit_of, is_superseded
 from konductor_core.work.schedules import scheduled_time
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from koncli.rerun.jobs import Json, PipelineJob
+    from koncli.rerun.jobs import PipelineJob
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.shapes import Json
 
 _CREATION_LAG_MS: Final = 5_000
 """An object and a Job that are applied together begin at most this far apart."""
@@ -95,7 +96,7 @@ def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None])
     if any(map(is_superseded, pods)) or re.match(f"Container {ACQUIRER} .* code {Superseded.exit_code} ", job.message):
         return True
     ended = {each.container for each in map(exit_of, pods) if each.code == Superseded.exit_code}
-    containers = job.spec["template"]["spec"]["containers"] if ended else ()
+    containers = job.template.app_containers
     commands = ([*each.get("command", ()), *each.get("args", ())] for each in containers if each["name"] in ended)
     steps = (step for words in commands for step in steps_of(words, job.namespace) if step.verb == "acquire")
     mutexes = (read(ref.parent) for step in steps for ref in step.objects if ref.kind == Kind.MUTEX)
@@ -106,23 +107,22 @@ def _is_overtaken(job: PipelineJob, mutex: Status | None) -> bool:
     """Tell if a mutex has seen a request of a later second than the Job's. A replaced holder leaves no pod."""
     if not isinstance(mutex, MutexStatus) or mutex.spec.on_conflict not in {"KeepNewest", "Replace"}:
         return False
-    moment = scheduled_time(job.body["metadata"], job.cron_job)
+    moment = scheduled_time(job.metadata, job.cron_job)
     return not isinstance(moment, str) and int(moment.timestamp()) < (mutex.newest_ms or 0) // 1000
 
 
-def _last_failed_pods(pods: Sequence[Json]) -> list[Json]:
+def _last_failed_pods(pods: Sequence[KubePod]) -> list[KubePod]:
     """Return the failed pod that was created last, of each index."""
-    failed = [pod for pod in pods if pod["status"]["phase"] == "Failed"]
-    failed.sort(key=lambda pod: pod["metadata"]["creationTimestamp"])
-    return list({(pod["metadata"].get("annotations") or {}).get(JOB_INDEX): pod for pod in failed}.values())
+    failed = [pod for pod in pods if pod.phase == "Failed"]
+    failed.sort(key=lambda pod: pod.created_ms)
+    return list({pod.index: pod for pod in failed}.values())
 
 
-def _pod_failed_in_wait(job: PipelineJob, pod: Json, wait: ObjectRef, history: History) -> bool:
-    spec, status = pod["spec"], pod["status"]
-    if {"name": SCHEDULING_GATE} in (spec.get("schedulingGates") or ()):
-        return wait in job.annotated_waits and _is_about(status.get("message"), wait)
-    containers = {container["name"]: container for container in (*spec.get("initContainers", ()), *spec["containers"])}
-    for state in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+def _pod_failed_in_wait(job: PipelineJob, pod: KubePod, wait: ObjectRef, history: History) -> bool:
+    if {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ()):
+        return wait in job.annotated_waits and _is_about(pod.status.get("message"), wait)
+    containers = {container["name"]: container for container in (*pod.init_containers, *pod.app_containers)}
+    for state in (*pod.init_statuses, *pod.app_statuses):
         container, end = containers[state["name"]], state["state"].get("terminated", {})
         if not end.get("exitCode") or container.get("restartPolicy") == "Always":  # a sidecar fails no pod
             continue
@@ -130,8 +130,8 @@ def _pod_failed_in_wait(job: PipelineJob, pod: Json, wait: ObjectRef, history: H
             return wait.id in container["args"] and _is_about(end.get("message"), wait)
         if not _calls_wait(container, wait):
             return False
-        was_closed = time_ms(end.get("startedAt")) >= history.closed_ms
-        return pod["metadata"]["name"] in history.failed_waiters or (was_closed and history.explains(end["exitCode"]))
+        was_closed = moment_ms(end.get("startedAt")) >= history.closed_ms
+        return pod.name in history.failed_waiters or (was_closed and history.explains(end["exitCode"]))
     return False
 
 

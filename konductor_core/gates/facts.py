@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, SemaphoreStatus, WaitGroupStatus
+from konductor_core.values.kube_objects import KubeJob, KubeObject, KubePod
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Mapping
 
     from konductor_core.models import Status
 
-__all__ = ["FACTS", "Fact", "deployment_fact", "fact_of", "is_interrupted", "job_fact", "pod_fact"]
+__all__ = ["FACTS", "Fact", "deployment_fact", "fact_of", "job_fact", "pod_fact"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,54 +37,43 @@ class Fact:
 
 def job_fact(body: Mapping[str, Any]) -> Fact:
     """Return the state of a Job; `body` is the API object."""
-    status = body.get("status") or {}
-    done, wanted = int(status.get("succeeded") or 0), (body.get("spec") or {}).get("completions")
+    job = KubeJob(body)
+    done, wanted = job.succeeded, job.spec.get("completions")
     counted = f"{done} completions" if wanted is None else f"{done}/{wanted} completions"
-    for state, other in (("Complete", "Failed"), ("Failed", "Complete")):
-        ended = _condition(body, state)
-        if ended.get("status") == "True":
-            detail = ", ".join(filter(None, [ended.get("reason"), counted])) if state == "Failed" else counted
-            never = frozenset({other, "Running"})
-            return Fact(state, frozenset({state}), done, never, spent=True, detail=detail)
-    if status.get("active"):
+    if job.outcome:
+        detail = f"{job.reason}, {counted}" if job.outcome == "Failed" and job.reason else counted
+        never = frozenset({"Complete", "Failed", "Running"} - {job.outcome})
+        return Fact(job.outcome, frozenset({job.outcome}), done, never, spent=True, detail=detail)
+    if job.status.get("active"):
         return Fact("Running", frozenset({"Running"}), done, detail=counted)
-    word = "Suspended" if (body.get("spec") or {}).get("suspend") else "Pending"
-    return Fact(word, amount=done, detail=counted)
-
-
-def is_interrupted(pod: Mapping[str, Any]) -> bool:
-    """Tell if a pod is being deleted or evicted. Its program may exit with 0 then, without having done its work."""
-    is_deleted = bool((pod.get("metadata") or {}).get("deletionTimestamp"))
-    return is_deleted or _condition(pod, "DisruptionTarget").get("status") == "True"
+    return Fact("Suspended" if job.is_suspended else "Pending", amount=done, detail=counted)
 
 
 def pod_fact(body: Mapping[str, Any]) -> Fact:
     """Return the state of a Pod. A Pod without an owner that has ended keeps its state."""
-    metadata = body.get("metadata") or {}
-    phase = (body.get("status") or {}).get("phase") or "Pending"
-    owners = metadata.get("ownerReferences") or []
-    if phase == "Succeeded" and is_interrupted(body):
+    pod = KubePod(body)
+    phase = pod.phase or "Pending"
+    if phase == "Succeeded" and pod.is_interrupted:
         return Fact("Terminating", detail="it was evicted or deleted")
-    if phase in {"Succeeded", "Failed"}:
-        is_bare = not any(owner.get("controller") for owner in owners)
+    if pod.has_ended:
         others = frozenset({"Ready", "Running", "Succeeded", "Failed"} - {phase})
-        return Fact(phase, frozenset({phase}), never=others if is_bare else frozenset())
+        return Fact(phase, frozenset({phase}), never=frozenset() if pod.controller else others)
     if phase != "Running":
         return Fact(phase)
-    if _condition(body, "Ready").get("status") == "True" and not metadata.get("deletionTimestamp"):
+    if pod.condition("Ready") and not pod.is_deleting:
         return Fact("Ready", frozenset({"Ready", "Running"}))
     return Fact("Running", frozenset({"Running"}), detail="not ready")
 
 
 def deployment_fact(body: Mapping[str, Any]) -> Fact:
     """Return the state of a Deployment. It is available once all replicas run its latest template and are available."""
-    metadata, spec, status = (body.get(part) or {} for part in ("metadata", "spec", "status"))
-    wanted = spec.get("replicas")
+    deployment = KubeObject(body)
+    status, wanted = deployment.status, deployment.spec.get("replicas")
     wanted = 1 if wanted is None else int(wanted)
     replicas, updated, available = (
         int(status.get(each) or 0) for each in ("replicas", "updatedReplicas", "availableReplicas")
     )
-    is_seen = int(status.get("observedGeneration") or 0) >= int(metadata.get("generation") or 0)
+    is_seen = int(status.get("observedGeneration") or 0) >= int(deployment.metadata.get("generation") or 0)
     counted = f"{available}/{wanted} available"
     if not is_seen or updated < wanted or replicas > updated:
         return Fact("Progressing", amount=available, detail=f"{updated}/{wanted} updated, {counted}")
@@ -98,11 +88,6 @@ FACTS: Final[Mapping[str, Callable[[Mapping[str, Any]], Fact]]] = {
     "Deployment": deployment_fact,
 }
 """Functions that make a fact from an API object, for the types that are not Konductor's."""
-
-
-def _condition(body: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
-    conditions: Iterable[Mapping[str, Any]] = (body.get("status") or {}).get("conditions") or ()
-    return next((each for each in conditions if each.get("type") == kind), {})
 
 
 # ------------------------------------------------------------------------------------------------ facts of our kinds

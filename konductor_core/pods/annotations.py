@@ -28,9 +28,6 @@ __all__ = [
     "FALSE",
     "FORMER_UNTIL",
     "GUESTS",
-    "JOB_INDEX",
-    "JOB_NAME",
-    "JOB_UID",
     "KEEPER",
     "LEASE_LOST",
     "MIN_REPLICAS_KEY",
@@ -420,13 +417,6 @@ SCHEDULING_GATE: Final = f"{PREFIX}wait"
 
 ENABLED_LABEL: Final = f"{PREFIX}enabled"
 """Label of a namespace: `true` gives all its pods the connection, `false` disables Konductor in it."""
-
-JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
-"""Annotation of the pods of an Indexed Job."""
-
-JOB_UID: Final = "batch.kubernetes.io/controller-uid"
-JOB_NAME: Final = "batch.kubernetes.io/job-name"
-"""Labels of the pods of a Job."""
 
 WORK: Final = f"arrival.{GROUP}/work"
 """Annotation by the webhook: the name that all attempts at a pod's work share. Earlier releases ignore its prefix."""

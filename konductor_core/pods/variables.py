@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.pods.annotation_values import Values
-from konductor_core.pods.annotations import ACQUIRES, ARRIVES, JOB_INDEX, WAITS, Annotation
+from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.values.durations import to_ms
+from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.names import join_key
 
 if TYPE_CHECKING:

@@ -4,19 +4,14 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.check.commands import PROGRAM, steps_of
 from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout
-from konductor_core.gates.facts import is_interrupted
 from konductor_core.pods.annotations import (
     ACQUIRER,
     ARRIVES,
-    JOB_INDEX,
-    JOB_NAME,
-    JOB_UID,
     KEEPER,
     LEASE_LOST,
     POOL,
@@ -27,6 +22,7 @@ from konductor_core.pods.annotations import (
 )
 from konductor_core.pods.coordination import Coordination
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
 from konductor_core.values.participants import COPY, VARIABLES
 
 if TYPE_CHECKING:
@@ -34,30 +30,14 @@ if TYPE_CHECKING:
 
     from konductor_core.check.steps import Step
 
-__all__ = [
-    "UNKNOWN",
-    "ArrivalTarget",
-    "Attempt",
-    "Exit",
-    "called",
-    "coordination",
-    "exit_of",
-    "is_superseded",
-    "moment_ms",
-]
+__all__ = ["UNKNOWN", "ArrivalTarget", "Attempt", "Exit", "called", "coordination", "exit_of", "is_superseded"]
 
 UNKNOWN: Final = "*"
 """The arrival ID of a command that takes it from a variable, or has none."""
-_ENDED: Final = frozenset({"Succeeded", "Failed"})
 _OBJECT: Final = re.compile(r"\b(?:barrier|waitgroup|gate|once|semaphore|lease|mutex|rwmutex)/[^\s,;]*[^\s,;:.]")
 MESSAGE_LENGTH: Final = 600
 COMMAND_LENGTH: Final = 65_536
 """The longest command, in characters, that is searched for calls of koncli."""
-
-
-def moment_ms(text: str | None) -> int:
-    """Return the RFC 3339 time of an API object in ms since 1970; 0 for none."""
-    return round(datetime.fromisoformat(text).timestamp() * 1000) if text else 0
 
 
 class ArrivalTarget(NamedTuple):
@@ -126,7 +106,7 @@ class Attempt:
     @property
     def ended(self) -> bool:
         """True if its containers have stopped for good."""
-        return self.phase in _ENDED
+        return self.phase in ENDED_PHASES
 
     @property
     def is_over(self) -> bool:
@@ -190,44 +170,43 @@ class Attempt:
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Attempt | None:
         """Return the attempt that a pod of the API is; None if it arrives nowhere, or has invalid annotations."""
-        metadata, spec, status = body["metadata"], body.get("spec") or {}, body.get("status") or {}
-        annotations = metadata.get("annotations") or {}
-        job = _job_of(metadata)
+        pod = KubePod(body)
+        annotations = pod.annotations
         try:
             asked = coordination(tuple(each for each in annotations.items() if each[0].startswith(PREFIX)))
         except InvalidInput:
             return None
-        targets = _targets(asked, spec, metadata["namespace"], has_job=bool(job))
+        targets = _targets(asked, pod)
         if not targets or not asked.inject:
             return None
-        if is_superseded(body):  # it has not done its work, so not even its end counts
+        if is_superseded(pod):  # it has not done its work, so not even its end counts
             targets = tuple(each._replace(on="success") if each.on == "completion" else each for each in targets)
-        phase = _main_phase(body, asked.main_containers)
-        ended = phase in _ENDED
+        phase = _main_phase(pod, asked.main_containers)
+        ended = phase in ENDED_PHASES
         return cls(
-            namespace=metadata["namespace"],
-            name=metadata["name"],
-            uid=metadata["uid"],
+            namespace=pod.namespace,
+            name=pod.name,
+            uid=pod.uid,
             targets=targets,
             awaited=tuple(wait.id for wait in asked.waits),
-            called_waits=tuple(step.ref.id for step in called(spec, metadata["namespace"]) if step.verb == "wait"),
+            called_waits=tuple(step.ref.id for step in called(pod.spec, pod.namespace) if step.verb == "wait"),
             run=asked.run,
-            job=job.get("name", ""),
-            job_uid=job.get("uid", ""),
-            index=annotations.get(JOB_INDEX, ""),
+            job=pod.job.name,
+            job_uid=pod.job.uid,
+            index=pod.index,
             work=annotations.get(WORK, ""),
             is_pool=POOL in annotations,
             given=asked.arrival_id,
-            restarts=spec.get("restartPolicy") == "Always",
+            restarts=pod.spec.get("restartPolicy") == "Always",
             stops_on_loss=asked.on_lost != "continue" or STOPPED in annotations,
             phase=phase,
-            finished=ended and not is_interrupted(body),
-            stopped=SUPERSEDED if annotations.get(STOPPED) == SUPERSEDED else _stopped(body),
-            lost_lease=STOPPED in annotations or _has_signalled(status),
-            awaits_keeper=asked.on_lost == "signal" and status.get("phase") not in _ENDED,
-            exit=exit_of(body),
-            created_ms=moment_ms(metadata.get("creationTimestamp")),
-            ended_ms=_ended_ms(status, asked.main_containers) if ended else 0,
+            finished=ended and not pod.is_interrupted,
+            stopped=SUPERSEDED if annotations.get(STOPPED) == SUPERSEDED else _stopped(pod),
+            lost_lease=STOPPED in annotations or _has_signalled(pod),
+            awaits_keeper=asked.on_lost == "signal" and not pod.has_ended,
+            exit=exit_of(pod),
+            created_ms=pod.created_ms,
+            ended_ms=_ended_ms(pod, asked.main_containers) if ended else 0,
         )
 
 
@@ -237,25 +216,16 @@ def coordination(annotations: tuple[tuple[str, str], ...]) -> Coordination:
     return Coordination.from_annotations(dict(annotations))
 
 
-def _job_of(metadata: Mapping[str, Any]) -> Mapping[str, str]:
-    """Return name and uid of a pod's Job. A pod that its Job has orphaned stays the same participant."""
-    owners, labels = metadata.get("ownerReferences") or (), metadata.get("labels") or {}
-    former = {"name": labels[JOB_NAME], "uid": labels[JOB_UID]} if JOB_NAME in labels and JOB_UID in labels else {}
-    return next((each for each in owners if each.get("kind") == "Job" and each.get("controller")), former)
-
-
-def _targets(
-    asked: Coordination, spec: Mapping[str, Any], namespace: str, *, has_job: bool
-) -> tuple[ArrivalTarget, ...]:
+def _targets(asked: Coordination, pod: KubePod) -> tuple[ArrivalTarget, ...]:
     found = {}
-    variables = (each.get("name") for container in spec.get("containers") or () for each in container.get("env") or ())
+    variables = (each.get("name") for container in pod.app_containers for each in container.get("env") or ())
     has_id = VARIABLES["attempt"] in variables
-    for step in called(spec, namespace):
+    for step in called(pod.spec, pod.namespace):
         if step.verb == "arrive" and step.ref.kind in ARRIVES:
             arrival = step.arrival or ("" if has_id and step.ref.kind == "Barrier" else UNKNOWN)
             found[step.ref.id] = ArrivalTarget(step.ref.id, "command", arrival)
     for each in asked.arrives:
-        found[each.id] = ArrivalTarget(each.id, "gang" if has_job and asked.meets_at(each) else asked.arrive_on)
+        found[each.id] = ArrivalTarget(each.id, "gang" if pod.job.uid and asked.meets_at(each) else asked.arrive_on)
     return tuple(found.values())
 
 
@@ -281,45 +251,40 @@ def _called(words: tuple[str, ...], namespace: str) -> tuple[Step, ...]:
     )
 
 
-def _main_phase(body: Mapping[str, Any], names: Sequence[str]) -> str:
+def _main_phase(pod: KubePod, names: Sequence[str]) -> str:
     """Return the phase that a pod would have with only these containers; its own if it lacks one of them."""
-    spec, status = body.get("spec") or {}, body.get("status") or {}
-    phase = str(status.get("phase", ""))
-    containers = [container for container in spec.get("containers") or () if container.get("name") in names]
-    if not names or len(containers) < len(set(names)) or (phase == "Failed" and status.get("reason")):
-        return phase
-    states = {each["name"]: each.get("state") or {} for each in status.get("containerStatuses") or ()}
+    containers = [container for container in pod.app_containers if container.get("name") in names]
+    if not names or len(containers) < len(set(names)) or (pod.phase == "Failed" and pod.status.get("reason")):
+        return pod.phase
+    states = {each["name"]: each.get("state") or {} for each in pod.app_statuses}
     codes = [(states.get(container["name"], {}).get("terminated") or {}).get("exitCode") for container in containers]
     for container, code in zip(containers, codes, strict=True):
-        policy = container.get("restartPolicy") or spec.get("restartPolicy")
+        policy = container.get("restartPolicy") or pod.spec.get("restartPolicy")
         may_restart = container.get("restartPolicyRules") or not (
             policy == "Never" or (policy, code) == ("OnFailure", 0)
         )
-        if code is None or (may_restart and phase not in _ENDED):
-            return phase
+        if code is None or (may_restart and not pod.has_ended):
+            return pod.phase
     return "Failed" if any(codes) else "Succeeded"
 
 
-def _has_signalled(status: Mapping[str, Any]) -> bool:
+def _has_signalled(pod: KubePod) -> bool:
     """Tell if the termination message of the pod's keeper says that it has stopped the pod's processes."""
-    keepers = (each for each in status.get("initContainerStatuses") or () if each["name"] == KEEPER)
+    keepers = (each for each in pod.init_statuses if each["name"] == KEEPER)
     ends = ((keeper.get(state) or {}).get("terminated") or {} for keeper in keepers for state in ("state", "lastState"))
     return any(end.get("message", "").startswith(LEASE_LOST) for end in ends)
 
 
-def _stopped(body: Mapping[str, Any]) -> str:
-    status = body.get("status") or {}
-    if not is_interrupted(body):
-        return str(status.get("reason", "")) if status.get("phase") == "Failed" else ""
-    causes = (each.get("reason") for each in status.get("conditions") or () if each.get("type") == "DisruptionTarget")
-    return str(next(causes, "") or "Deleted")
+def _stopped(pod: KubePod) -> str:
+    if pod.is_interrupted:
+        return str(pod.condition("DisruptionTarget").get("reason") or "Deleted")
+    return str(pod.status.get("reason", "")) if pod.phase == "Failed" else ""
 
 
-def exit_of(body: Mapping[str, Any]) -> Exit:
+def exit_of(pod: KubePod) -> Exit:
     """Return the last failure of a pod's first container that has one. Sidecars cannot fail a pod."""
-    status, spec = body.get("status") or {}, body.get("spec") or {}
-    sidecars = {each.get("name") for each in spec.get("initContainers") or () if each.get("restartPolicy") == "Always"}
-    for each in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
+    sidecars = {each.get("name") for each in pod.init_containers if each.get("restartPolicy") == "Always"}
+    for each in (*pod.init_statuses, *pod.app_statuses):
         end = (each.get("state") or {}).get("terminated") or (each.get("lastState") or {}).get("terminated") or {}
         if end.get("exitCode") and (name := each["name"]) not in sidecars:
             _, found, error = f"\n{end.get('message', '')}".rpartition("\nerror: ")
@@ -328,16 +293,14 @@ def exit_of(body: Mapping[str, Any]) -> Exit:
     return Exit()
 
 
-def is_superseded(body: Mapping[str, Any]) -> bool:
+def is_superseded(pod: KubePod) -> bool:
     """Tell if `onConflict` has ended the acquire of a pod's annotations, or the work after it."""
-    is_deleted = (body["metadata"].get("annotations") or {}).get(STOPPED) == SUPERSEDED
-    return is_deleted or exit_of(body)[:2] == (ACQUIRER, Superseded.exit_code)
+    is_deleted = pod.annotations.get(STOPPED) == SUPERSEDED
+    return is_deleted or exit_of(pod)[:2] == (ACQUIRER, Superseded.exit_code)
 
 
-def _ended_ms(status: Mapping[str, Any], names: Sequence[str]) -> int:
-    states = [
-        each.get("state") or {} for each in status.get("containerStatuses") or () if not names or each["name"] in names
-    ]
+def _ended_ms(pod: KubePod, names: Sequence[str]) -> int:
+    states = [each.get("state") or {} for each in pod.app_statuses if not names or each["name"] in names]
     ends = [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]
-    changes = [moment_ms(each.get("lastTransitionTime")) for each in status.get("conditions") or ()]
+    changes = [moment_ms(each.get("lastTransitionTime")) for each in pod.conditions]
     return max(ends, default=0) or max(changes, default=0)

@@ -10,16 +10,17 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import ARRIVES, DONE_INDEXES, JOB_INDEX
+from konductor_core.pods.annotations import ARRIVES, DONE_INDEXES
 from konductor_core.pods.variables import Variables
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.attempts import Attempt, called, moment_ms
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, KubeJob
+from konductor_core.work.attempts import Attempt, called
 from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-__all__ = ["Job", "is_within", "owes_arrivals", "pod_of", "ranges_of", "ranges_text", "size_of"]
+__all__ = ["Job", "is_within", "owes_arrivals", "pod_of", "ranges_of", "ranges_text"]
 
 Ranges = tuple[tuple[int, int], ...]
 
@@ -113,67 +114,55 @@ class Job:
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Job:
         """Return the Job in an answer of the API."""
-        metadata, spec, status = body["metadata"], body.get("spec") or {}, body.get("status") or {}
-        holding = (each for each in status.get("conditions") or () if each.get("status") == "True")
-        end: Mapping[str, str] = next((each for each in holding if each["type"] in {"Complete", "Failed"}), {})
-        annotations = ((spec.get("template") or {}).get("metadata") or {}).get("annotations") or {}
-        controllers = {owner["kind"] for owner in metadata.get("ownerReferences") or () if owner.get("controller")}
+        job = KubeJob(body)
+        metadata, spec, status = job.metadata, job.spec, job.status
         known = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
         by_index, templates = _templates(json.dumps({"metadata": known, "spec": spec}))
         return cls(
-            namespace=metadata["namespace"],
-            name=metadata["name"],
-            uid=metadata["uid"],
+            namespace=job.namespace,
+            name=job.name,
+            uid=job.uid,
             work=work_of(metadata),
             completions=spec.get("completions") or 0,
-            size=size_of(spec),
+            size=job.size,
             by_index=by_index,
             cron_job=cron_job_of(metadata),
-            scheduled=(metadata.get("annotations") or {}).get(SCHEDULED, ""),
-            is_controlled=bool(controllers - {"CronJob"}),
-            succeeded=status.get("succeeded") or 0,
+            scheduled=job.annotations.get(SCHEDULED, ""),
+            is_controlled=bool(job.manager),
+            succeeded=job.succeeded,
             completed=ranges_of(status.get("completedIndexes") or ""),
             failed=ranges_of(status.get("failedIndexes") or ""),
-            kept=ranges_of(annotations.get(DONE_INDEXES, "")),
+            kept=ranges_of(job.template.annotations.get(DONE_INDEXES, "")),
             counted=tuple((status.get("uncountedTerminatedPods") or {}).get("succeeded") or ()),
-            outcome=end.get("type", ""),
-            reason=end.get("reason", ""),
-            created_ms=moment_ms(metadata.get("creationTimestamp")),
-            ended_ms=moment_ms(end.get("lastTransitionTime")),
+            outcome=job.outcome,
+            reason=job.reason,
+            created_ms=job.created_ms,
+            ended_ms=job.ended_ms,
             templates=templates,
-            has_deletion_timestamp="deletionTimestamp" in metadata,
-            is_suspended=bool(spec.get("suspend")),
+            has_deletion_timestamp=job.is_deleting,
+            is_suspended=job.is_suspended,
         )
 
 
-def owes_arrivals(job: Mapping[str, Any]) -> bool:
+def owes_arrivals(job: KubeJob) -> bool:
     """Tell if a Job of the API has work that arrives somewhere, by an annotation or by a command."""
-    spec = job.get("spec") or {}
-    template = spec.get("template") or {}
-    annotations = (template.get("metadata") or {}).get("annotations") or {}
-    steps = called(template.get("spec") or {}, job["metadata"]["namespace"])
+    annotations, steps = job.template.annotations, called(job.template.spec, job.namespace)
     arrives = any(name in annotations for name in ARRIVES.values()) or any(step.verb == "arrive" for step in steps)
-    return arrives and spec.get("completions") != 0
-
-
-def size_of(spec: Mapping[str, Any]) -> int:
-    """Return the number of participants of a Job: its completions, or the pods of a work queue."""
-    return next((int(spec[name]) for name in ("completions", "parallelism") if spec.get(name) is not None), 1)
+    return arrives and job.spec.get("completions") != 0
 
 
 @lru_cache(maxsize=256)
 def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
     """Return `by_index` and `templates` of a Job in JSON. Only the webhook knows the work of a manually created Job."""
-    job = json.loads(text)
-    annotations = ((job["spec"].get("template") or {}).get("metadata") or {}).get("annotations") or {}
-    by_index = any(JOB_INDEX in str(value) for value in annotations.values())
-    if is_by_hand(job["metadata"]):
+    job = KubeJob(json.loads(text))
+    by_index = any(JOB_INDEX in str(value) for value in job.template.annotations.values())
+    if is_by_hand(job.metadata):
         return by_index, ()
     try:
         first = Attempt.of(pod_of(job))
         if first is None or not by_index or Attempt.of(pod_of(job, index=1)) == replace(first, index="1"):
             return False, () if first is None else (first,)
-        pods = (Attempt.of(pod_of(job, index=index)) for index in range(min(size_of(job["spec"]), MAX_TEMPLATES)))
+        pods = (Attempt.of(pod_of(job, index=index)) for index in range(min(job.size, MAX_TEMPLATES)))
         return True, tuple(replace(pod, uid=f"{pod.uid}/{pod.index}") for pod in pods if pod)
     except InvalidInput:  # the webhook refuses its pods, or something else gives them a label that they need
         return by_index, ()
@@ -195,24 +184,20 @@ def ranges_text(indexes: Iterable[int]) -> str:
     return ",".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)
 
 
-def pod_of(job: Mapping[str, Any], cron_job: Mapping[str, Any] | None = None, index: int = 0) -> dict[str, Any]:
+def pod_of(job: KubeJob, cron_job: Mapping[str, Any] | None = None, index: int = 0) -> dict[str, Any]:
     """Return a pod as a Job would make it, with values in place of variables. It has the Job's name and uid.
 
     Raises `InvalidInput`.
     """
-    metadata, spec = job["metadata"], job.get("spec") or {}
-    template = spec.get("template") or {}
-    own = template.get("metadata") or {}
-    added = {JOB_INDEX: str(index)} if spec.get("completionMode") == "Indexed" else {}
-    labels, annotations = ({**(own.get(part) or {}), **added} for part in ("labels", "annotations"))
-    names = {field: metadata.get(field, "") for field in ("name", "namespace", "uid")}
-    for prefix in ("", "batch.kubernetes.io/"):
-        labels.setdefault(f"{prefix}job-name", names["name"])
+    added = {JOB_INDEX: str(index)} if job.is_indexed else {}
+    labels = {"job-name": job.name, JOB_NAME: job.name, **job.template.labels, **added}
+    annotations = {**job.template.annotations, **added}
+    names = {"name": job.name, "namespace": job.namespace, "uid": job.uid}
     return {
         "metadata": {
             **names,
-            "annotations": Variables(labels, annotations, scheduled_time(metadata, cron_job)).replaced(),
+            "annotations": Variables(labels, annotations, scheduled_time(job.metadata, cron_job)).replaced(),
             "ownerReferences": [{**names, "kind": "Job", "controller": True}],
         },
-        "spec": template.get("spec") or {},
+        "spec": job.template.spec,
     }

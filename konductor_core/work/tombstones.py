@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.pods.annotations import PREFIX
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.attempts import ArrivalTarget, Attempt, Exit, moment_ms
+from konductor_core.values.kube_objects import KubeObject
+from konductor_core.work.attempts import ArrivalTarget, Attempt, Exit
 from konductor_core.work.jobs import Job
 
 if TYPE_CHECKING:
@@ -57,14 +58,14 @@ class Tombstone(NamedTuple):
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Tombstone:
         """Return the tombstone in an answer of the API."""
-        metadata, data = body["metadata"], body.get("data") or {}
+        config_map, data = KubeObject(body), body.get("data") or {}
         try:
             fields = json.loads(data.get("job") or data["pod"]) | json.loads(data.get(MORE, "{}"))
-            deleted = _job(fields, moment_ms(metadata.get("creationTimestamp"))) if "job" in data else _attempt(fields)
+            deleted = _job(fields, config_map.created_ms) if "job" in data else _attempt(fields)
         except (LookupError, TypeError, ValueError):
             deleted = None
         return cls(
-            ObjectRef("ConfigMap", metadata["namespace"], metadata["name"]), metadata["uid"], deleted, weight_of(data)
+            ObjectRef("ConfigMap", config_map.namespace, config_map.name), config_map.uid, deleted, weight_of(data)
         )
 
 

@@ -13,6 +13,7 @@ from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.models.crd_schema import crds
 from konductor_core.pods import annotations as marks
 from konductor_core.values.guests import SHARED_WITH
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_UID
 from konductor_webhook.injection.containers import Defaults
 from konductor_webhook.injection.inject import inject
 from konductor_webhook.server.app import Metrics as WebhookMetrics
@@ -60,7 +61,7 @@ def _injected() -> Iterator[Entry]:
         "plain pod": {},
         "annotated pod": {"annotations": asking},
         "pod of a run": {"annotations": {"konductor.io/run": "r"}},
-        "pod of an Indexed Job": {"annotations": {marks.JOB_INDEX: "0"}, "labels": {marks.JOB_UID: "u"}},
+        "pod of an Indexed Job": {"annotations": {JOB_INDEX: "0"}, "labels": {JOB_UID: "u"}},
     }
     spec = {"restartPolicy": "Never", "containers": [{"name": "app", "image": "app", "command": ["python", "app.py"]}]}
     for name, metadata in pods.items():

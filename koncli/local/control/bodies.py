@@ -9,7 +9,7 @@ from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
 from konductor_core.pods.annotations import LEASE_LOST, STOPPED, SUPERSEDED
 from konductor_core.values.durations import rfc3339
-from konductor_webhook.injection.environment import JOB_NAME, JOB_UID
+from konductor_core.values.kube_objects import JOB_NAME, JOB_UID
 
 if TYPE_CHECKING:
     from koncli.local.pods.pod import Pod

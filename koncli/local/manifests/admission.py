@@ -6,11 +6,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
-from konductor_core.pods.annotations import JOB_INDEX, RUN_DIRECTORY, Annotation
+from konductor_core.pods.annotations import RUN_DIRECTORY, Annotation
+from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.shapes import mapping, named
 from konductor_webhook.admit import review
 from konductor_webhook.injection.containers import FILES, FILES_MOUNT, SLIM_IMAGE, VOLUME_NAME, Defaults
-from konductor_webhook.injection.environment import CONNECTION, JOB_NAME, JOB_UID
+from konductor_webhook.injection.environment import CONNECTION
 from konductor_webhook.injection.inject import inject
 
 if TYPE_CHECKING:
@@ -59,11 +60,6 @@ def as_pod_of(
         added["labels"][JOB_INDEX] = str(index)
         added["annotations"] = {**annotations, JOB_INDEX: str(index)}
     return {**template, "metadata": added}
-
-
-def job_labels(name: str, uid: str) -> dict[str, str]:
-    """Return the labels that the Job controller gives to the pods of a Job."""
-    return {JOB_UID: uid, JOB_NAME: name, "controller-uid": uid, "job-name": name}
 
 
 def completions_of(spec: Mapping[str, Any]) -> int | None:

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.commands.apply import read_texts
 from koncli.local.fields import Fields, Refusals
-from koncli.local.manifests.admission import Admission, as_pod_of, completions_of, in_run, inject_into, job_labels
+from koncli.local.manifests.admission import Admission, as_pod_of, completions_of, in_run, inject_into
 from koncli.local.manifests.checks import check_programs, check_sharing, check_sources
 from koncli.local.manifests.namespaces import Namespaces, placed
 from koncli.local.manifests.standins import StandIns
@@ -40,6 +40,7 @@ from konductor_core.models.manifests import Manifest, is_of_other_group
 from konductor_core.pods.annotations import CONNECTION_SECRET, URL_KEY
 from konductor_core.values.guests import listed
 from konductor_core.values.identity import GROUP, ObjectRef
+from konductor_core.values.kube_objects import job_labels
 from konductor_core.values.names import check_name
 from konductor_core.work.schedules import SCHEDULED, job_name
 from konductor_webhook.injection.environment import NO_JOB, PodJob

@@ -9,6 +9,8 @@ from konductor_core.pods.annotations import KEEPER
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from konductor_core.values.kube_objects import KubePod
+
 __all__ = ["Containers"]
 
 UNDER_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
@@ -34,17 +36,16 @@ class Containers(NamedTuple):
     reason: str = ""
 
     @classmethod
-    def of(cls, status: Mapping[str, Any]) -> Containers:
+    def of(cls, pod: KubePod) -> Containers:
         """Return the state in the status of a pod."""
-        init, own = (status.get(key) or () for key in ("initContainerStatuses", "containerStatuses"))
-        conditions = {condition.get("type"): condition.get("status") for condition in status.get("conditions") or ()}
+        init, own = pod.init_statuses, pod.app_statuses
         unstarted = [container for container in own if not _has_started(container)]
         has_begun = len(unstarted) < len(own)
-        is_initialized = has_begun or status.get("phase") == "Running" or conditions.get("Initialized") == "True"
+        is_initialized = has_begun or pod.phase == "Running" or bool(pod.condition("Initialized"))
         keeper: Mapping[str, Any] = next((container for container in init if container.get("name") == KEEPER), {})
         containers = cls(
             is_initialized=is_initialized,
-            has_sandbox=has_begun or any(map(_has_started, init)) or conditions.get(_SANDBOX) == "True",
+            has_sandbox=has_begun or any(map(_has_started, init)) or bool(pod.condition(_SANDBOX)),
             has_started=has_begun and not unstarted,
             app_runs=any(map(_runs, own)),
             keeper_runs=_runs(keeper),

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Table
 from konductor_core.kube_client import Scope
+from konductor_core.values.kube_objects import KubeObject
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -22,9 +23,10 @@ class _Node(NamedTuple):
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> _Node:
-        conditions = (body.get("status") or {}).get("conditions") or ()
-        is_ready = all(condition["status"] == "True" for condition in conditions if condition["type"] == "Ready")
-        return cls(body["metadata"]["name"], is_ready)
+        node = KubeObject(body)
+        # A node that has not reported yet counts as ready.
+        is_ready = all(condition["status"] == "True" for condition in node.conditions if condition["type"] == "Ready")
+        return cls(node.name, is_ready)
 
 
 class UnreadyNodes(Table[str, _Node]):

@@ -21,12 +21,12 @@ from konductor_core.pods.annotations import (
     MIRROR_LABEL,
     TRUE,
 )
-from konductor_core.pods.restarts import may_restart
 from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
+from konductor_core.values.kube_objects import ENDED_PHASES, KubeObject, KubePod, moment_ms
 from konductor_core.values.members import JOB_STAMP, JobStamp
-from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, moment_ms
+from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of
 
 if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact
@@ -93,24 +93,24 @@ class Resource:
     @classmethod
     def of(cls, kind: Kind, body: Mapping[str, Any]) -> Resource:
         """Return the resource in an answer of the API."""
-        metadata = body["metadata"]
-        configuration = (metadata.get("annotations") or {}).get(LAST_APPLIED, "")
+        resource = KubeObject(body)
+        configuration = resource.annotations.get(LAST_APPLIED, "")
         managed = [
             fields
-            for each in metadata.get("managedFields") or []
+            for each in resource.metadata.get("managedFields") or []
             if each.get("manager") != CONTROLLER and "f:spec" in (fields := each.get("fieldsV1") or {})
         ]
         restored = f'"{MIRROR_LABEL}"' in configuration or any(
             f"f:{MIRROR_LABEL}" in fields.get("f:metadata", {}).get("f:labels", {}) for fields in managed
         )
         return cls(
-            key=ObjectRef(kind, metadata["namespace"], metadata["name"]),
-            uid=metadata["uid"],
-            generation=metadata.get("generation", 0),
-            version=metadata.get("resourceVersion", ""),
-            labels=dict(metadata.get("labels") or {}),
-            spec=dict(body.get("spec") or {}),
-            status=dict(body.get("status") or {}),
+            key=ObjectRef(kind, resource.namespace, resource.name),
+            uid=resource.uid,
+            generation=resource.metadata.get("generation", 0),
+            version=resource.version,
+            labels=dict(resource.labels),
+            spec=dict(resource.spec),
+            status=dict(resource.status),
             applied=not restored and bool(configuration or managed),
             restored=restored,
         )
@@ -150,7 +150,7 @@ class Pod:
     @property
     def ended(self) -> bool:
         """Tell if all containers of the pod have stopped for good."""
-        return self.phase in {"Succeeded", "Failed"}
+        return self.phase in ENDED_PHASES
 
     @property
     def coordination(self) -> Coordination:
@@ -160,39 +160,34 @@ class Pod:
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Pod:
         """Return the pod in an answer of the API."""
-        metadata, spec = body["metadata"], body.get("spec") or {}
-        annotations = metadata.get("annotations") or {}
-        owners = metadata.get("ownerReferences") or []
-        controllers = (owner for owner in owners if owner.get("kind") == "Job" and owner.get("controller"))
-        job: Mapping[str, Any] = next(controllers, {})
-        created_ms = moment_ms(metadata["creationTimestamp"]) if "creationTimestamp" in metadata else 0
+        pod = KubePod(body)
         return cls(
-            key=ObjectRef(cls.kind, metadata["namespace"], metadata["name"]),
-            uid=metadata["uid"],
-            version=metadata.get("resourceVersion", ""),
-            phase=(body.get("status") or {}).get("phase", ""),
-            deleting=bool(metadata.get("deletionTimestamp")),
-            annotations={name: text for name, text in annotations.items() if name.startswith(f"{GROUP}/")},
-            job=job.get("name", ""),
-            job_uid=job.get("uid", ""),
-            gates=tuple(gate["name"] for gate in spec.get("schedulingGates") or []),
-            connected_ms=created_ms if _is_connected(spec) else 0,
-            created_ms=created_ms,
-            node=spec.get("nodeName") or "",
-            labelled=COORDINATED_LABEL in (metadata.get("labels") or {}),
-            can_fail=spec.get("restartPolicy", "Always") != "Always",
-            restarts=may_restart(spec),
-            containers=Containers.of(body.get("status") or {}),
+            key=ObjectRef(cls.kind, pod.namespace, pod.name),
+            uid=pod.uid,
+            version=pod.version,
+            phase=pod.phase,
+            deleting=pod.is_deleting,
+            annotations={name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")},
+            job=pod.controlling_job.name,
+            job_uid=pod.controlling_job.uid,
+            gates=tuple(gate["name"] for gate in pod.spec.get("schedulingGates") or []),
+            connected_ms=pod.created_ms if _is_connected(pod) else 0,
+            created_ms=pod.created_ms,
+            node=pod.spec.get("nodeName") or "",
+            labelled=COORDINATED_LABEL in pod.labels,
+            can_fail=pod.spec.get("restartPolicy", "Always") != "Always",
+            restarts=pod.may_restart,
+            containers=Containers.of(pod),
             attempt=Attempt.of(body),
-            failed_wait=_failed_wait(body),
-            stamp=_stamp(spec),
+            failed_wait=_failed_wait(pod),
+            stamp=_stamp(pod),
         )
 
 
-def _failed_wait(body: Mapping[str, Any]) -> Exit:
+def _failed_wait(pod: KubePod) -> Exit:
     """Return the failure of an init container that is Konductor's or runs koncli alone, whose exit codes are known."""
-    found = exit_of(body)
-    for each in (body.get("spec") or {}).get("initContainers") or () if found.code else ():
+    found = exit_of(pod)
+    for each in pod.init_containers if found.code else ():
         words = [*(each.get("command") or ()), *(each.get("args") or ())]
         line = " ".join(words)
         if each["name"] == found.container and (
@@ -202,19 +197,18 @@ def _failed_wait(body: Mapping[str, Any]) -> Exit:
     return Exit()
 
 
-def _stamp(spec: Mapping[str, Any]) -> JobStamp:
+def _stamp(pod: KubePod) -> JobStamp:
     """Return the Job as the pod's acquire container knows it."""
-    acquirers = (each for each in spec.get("initContainers") or () if each.get("name") == ACQUIRER)
+    acquirers = (each for each in pod.init_containers if each.get("name") == ACQUIRER)
     variables = (each for container in acquirers for each in container.get("env") or ())
     return JobStamp.parse(next((each.get("value") for each in variables if each.get("name") == JOB_STAMP), ""))
 
 
-def _is_connected(spec: Mapping[str, Any]) -> bool:
+def _is_connected(pod: KubePod) -> bool:
     """Tell if a container has a variable from the Secret with the connection to Redis."""
     return any(
         ((variable.get("valueFrom") or {}).get("secretKeyRef") or {}).get("name") == CONNECTION_SECRET
-        for key in ("initContainers", "containers")
-        for container in spec.get(key) or []
+        for container in (*pod.init_containers, *pod.app_containers)
         for variable in container.get("env") or []
     )
 
@@ -235,9 +229,9 @@ class Workload:
     @classmethod
     def of(cls, kind: str, body: Mapping[str, Any]) -> Workload:
         """Return the workload in an answer of the API."""
-        metadata = body["metadata"]
-        key = ObjectRef(kind, metadata["namespace"], metadata["name"])
-        return cls(key, metadata.get("resourceVersion", ""), FACTS[kind](body))
+        workload = KubeObject(body)
+        key = ObjectRef(kind, workload.namespace, workload.name)
+        return cls(key, workload.version, FACTS[kind](body))
 
 
 @dataclass(frozen=True, slots=True)
@@ -262,17 +256,16 @@ class Namespace:
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Namespace:
         """Return the namespace in an answer of the API."""
-        metadata = body["metadata"]
-        annotations = metadata.get("annotations") or {}
+        namespace = KubeObject(body)
         return cls(
-            key=metadata["name"],
-            uid=metadata.get("uid", ""),
-            version=metadata.get("resourceVersion", ""),
-            labels=dict(metadata.get("labels") or {}),
-            ending=bool(metadata.get("deletionTimestamp")),
-            gates_from=annotations.get(GATES_FROM),
-            shared_with=annotations.get(SHARED_WITH, ""),
-            guests=listed(annotations.get(SHARED_WITH)) - {metadata["name"]},
+            key=namespace.name,
+            uid=namespace.uid,
+            version=namespace.version,
+            labels=dict(namespace.labels),
+            ending=namespace.is_deleting,
+            gates_from=namespace.annotations.get(GATES_FROM),
+            shared_with=namespace.annotations.get(SHARED_WITH, ""),
+            guests=listed(namespace.annotations.get(SHARED_WITH)) - {namespace.name},
         )
 
 

@@ -16,6 +16,7 @@ from konductor_core.models import (
     WaitGroupStatus,
 )
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import KubePod
 
 T0 = datetime(2024, 12, 14, 22, 30, tzinfo=UTC)
 MINUTE = 28903590
@@ -54,7 +55,7 @@ def job_of(name, spec, outcome="Failed", *, cron_job=None, pods=(), deleted=None
     if cron_job:
         more["ownerReferences"] = [{"kind": "CronJob", "name": cron_job["metadata"]["name"], "controller": True}]
     deleted_ms = None if deleted is None else ms(deleted)
-    return PipelineJob(body_of(name, spec, outcome, **more), cron_job, pods, deleted_ms=deleted_ms)
+    return PipelineJob(body_of(name, spec, outcome, **more), cron_job, [*map(KubePod, pods)], deleted_ms=deleted_ms)
 
 
 def cron_job_of(spec=None, schedule="30 22 * * *", name="n", **more):
@@ -82,7 +83,7 @@ def pod_of(*init, main=None, phase="Failed", created=10, index=None, name="p"):
         metadata["annotations"] = {"batch.kubernetes.io/job-completion-index": str(index)}
     spec, status = {"containers": [container]}, {"phase": phase, "containerStatuses": [state]}
     if init:
-        spec["initContainers"], status["initContainerStatuses"] = zip(*init, strict=True)
+        spec["initContainers"], status["initContainerStatuses"] = map(list, zip(*init, strict=True))
     return {"metadata": metadata, "spec": spec, "status": status}
 
 

@@ -5,9 +5,10 @@ from datetime import datetime
 
 import pytest
 
-from koncli.rerun.jobs import PipelineJob, has_ended, time_of, trial_pod
+from koncli.rerun.jobs import PipelineJob, time_of, trial_pod
 from konductor_core.errors import InvalidInput
-from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX, JOB_NAME, JOB_UID, WORK
+from konductor_core.pods.annotations import DONE_INDEXES, WORK
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID
 from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED
 from tests.cli.rerun.given import MINUTE, T0, body_of, cron_job_of, failure_of, job_of, ms, ref, spec_of, stamp
 
@@ -51,7 +52,14 @@ def test_a_job_is_due_if_it_has_failed_or_does_not_exist(job, expected):
 
 @pytest.mark.parametrize("status, expected", [("True", True), ("False", False)])
 def test_only_a_condition_that_holds_ends_a_job(status, expected):
-    assert has_ended({"status": {"conditions": [{"type": "Failed", "status": status}]}}) is expected
+    assert (
+        bool(
+            PipelineJob(
+                body_of("j", spec_of()) | {"status": {"conditions": [{"type": "Failed", "status": status}]}}
+            ).outcome
+        )
+        is expected
+    )
 
 
 def test_the_waits_of_all_indexes_count():
@@ -82,7 +90,7 @@ def test_times_that_are_unknown_are_zero():
     ],
 )
 def test_a_cron_job_is_no_other_controller(owners, expected):
-    assert job_of("j", spec_of(), ownerReferences=owners).controller == expected
+    assert job_of("j", spec_of(), ownerReferences=owners).manager == expected
 
 
 def test_indexes_stay_complete_through_several_attempts():

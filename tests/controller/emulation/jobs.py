@@ -3,7 +3,8 @@
 import itertools
 from datetime import UTC, datetime
 
-from konductor_core.pods.annotations import JOB_INDEX, POOL, WORK
+from konductor_core.pods.annotations import POOL, WORK
+from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.work.jobs import ranges_text
 from tests.controller.emulation import pods, workloads
 

@@ -7,9 +7,10 @@ from kubernetes.aio.client import Configuration
 
 from konductor_core.flows.opening import barriers
 from konductor_core.gates.facts import pod_fact
-from konductor_core.pods.annotations import COORDINATED_LABEL, JOB_INDEX, JOB_NAME, JOB_UID
+from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID
 from konductor_core.values.participants import Participant
 from konductor_webhook.kube.cluster import Cluster
 from konductor_webhook.kube.deletions import Deletions

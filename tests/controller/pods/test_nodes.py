@@ -7,8 +7,8 @@ import pytest
 
 from konductor_core.controller.pods import pulse
 from konductor_core.controller.watches.containers import Containers
-from konductor_core.pods.restarts import may_restart
 from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import KubePod
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import EVENTS, NODES
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
@@ -48,7 +48,7 @@ HELPER = container("helper", "running")
     ],
 )
 def test_a_container_is_stuck_unless_it_has_run_or_the_kubelet_is_at_work(init, own, stuck):
-    assert Containers.of({"initContainerStatuses": init, "containerStatuses": own}).stuck == stuck
+    assert Containers.of(KubePod({"status": {"initContainerStatuses": init, "containerStatuses": own}})).stuck == stuck
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_a_container_is_stuck_unless_it_has_run_or_the_kubelet_is_at_work(init, 
     ],
 )
 def test_the_policy_and_rules_of_a_container_decide_if_it_restarts(policy, own, restarts):
-    assert may_restart({"restartPolicy": policy, "containers": [{"name": "app", **own}]}) == restarts
+    assert KubePod({"spec": {"restartPolicy": policy, "containers": [{"name": "app", **own}]}}).may_restart == restarts
 
 
 async def lose_node(stage):

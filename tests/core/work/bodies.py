@@ -2,8 +2,9 @@
 
 from dataclasses import replace
 
-from konductor_core.pods.annotations import JOB_INDEX, KEEPER, POOL, STOPPED, WORK
+from konductor_core.pods.annotations import KEEPER, POOL, STOPPED, WORK
 from konductor_core.values.durations import rfc3339
+from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.work.attempts import Attempt
 from konductor_core.work.jobs import Job
 

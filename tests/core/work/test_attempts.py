@@ -6,7 +6,8 @@ from functools import partial
 
 import pytest
 
-from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX, KEEPER
+from konductor_core.pods.annotations import DONE_INDEXES, KEEPER
+from konductor_core.values.kube_objects import JOB_INDEX, KubeJob
 from konductor_core.work.attempts import Attempt
 from konductor_core.work.jobs import Job, pod_of, ranges_text
 from konductor_core.work.schedules import SCHEDULED
@@ -123,7 +124,7 @@ def test_only_a_controlling_owner_may_repair_a_job(is_controller):
 
 def test_a_template_is_the_first_pod_that_the_job_would_make():
     annotations = {"konductor.io/arrival-id": "$(label:job-name)/$(label:batch.kubernetes.io/job-name)"}
-    metadata = pod_of(job_body(uid="j#1", annotations=annotations, spec=indexed(2)))["metadata"]
+    metadata = pod_of(KubeJob(job_body(uid="j#1", annotations=annotations, spec=indexed(2))))["metadata"]
     names = {"name": "j", "namespace": "etl", "uid": "j#1"}
     assert metadata == names | {
         "annotations": {"konductor.io/arrival-id": "j/j", JOB_INDEX: "0"},

@@ -6,7 +6,8 @@ import pytest
 
 from konductor_core.flows.maintenance.upkeep import EXPECTED, Repeat
 from konductor_core.models.failures import Failure
-from konductor_core.pods.annotations import DONE_INDEXES, JOB_INDEX, STOPPED, SUPERSEDED
+from konductor_core.pods.annotations import DONE_INDEXES, STOPPED, SUPERSEDED
+from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.work.roster import Times, roster
 from tests.core.work.bodies import CREATED, ENDED, JOB_ENDED, NOW, asked, indexed, job, pod
 

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.pods.annotations import ARRIVES, RUN_DIRECTORY, Annotation
-from konductor_core.pods.restarts import may_restart
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import SECOND, to_text
 from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import KubePod
 from konductor_core.values.shapes import items, mapping, named, words
 from konductor_webhook.injection.containers import VOLUME_NAME
 
@@ -41,7 +41,7 @@ def check_pod(wanted: Coordination, spec: Json) -> None:
 
 
 def _check_early_release(spec: Json) -> None:
-    if spec.get("restartPolicy") != "Never" or may_restart(spec):
+    if spec.get("restartPolicy") != "Never" or KubePod({"spec": spec}).may_restart:
         raise InvalidInput(
             f"annotation {Annotation.EARLY_RELEASE} would let a restarted container run without its leases: "
             "use restartPolicy Never without restart rules, or leave the annotation out"

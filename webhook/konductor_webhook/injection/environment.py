@@ -11,9 +11,6 @@ from konductor_core.pods.annotations import (
     CA_KEY,
     CONNECTION_DIRECTORY,
     CONNECTION_SECRET,
-    JOB_INDEX,
-    JOB_NAME,
-    JOB_UID,
     MIN_REPLICAS_KEY,
     POOL,
     RUN_DIRECTORY,
@@ -21,6 +18,7 @@ from konductor_core.pods.annotations import (
     WORK,
     Annotation,
 )
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID, JobId, KubePod
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.values.participants import VARIABLES, participant_of
 from konductor_core.values.process import INSTALLATION
@@ -35,8 +33,6 @@ if TYPE_CHECKING:
 
 __all__ = [
     "CONNECTION",
-    "JOB_NAME",
-    "JOB_UID",
     "NO_JOB",
     "POD_VARIABLES",
     "PodJob",
@@ -107,14 +103,10 @@ _PLAIN: Final = tuple({**each, "name": each["name"].removeprefix("KONDUCTOR_")} 
 POD_VARIABLES: Final[tuple[str, ...]] = tuple(each["name"] for each in _PLAIN)
 
 
-def job_of(metadata: Json) -> tuple[str, str]:
-    """Return name and uid of a pod's Job; empty without one. With `manualSelector`, the pod's labels lack them."""
-    for owner in named(metadata, "ownerReferences", "metadata."):
-        if owner.get("kind") == "Job" and owner.get("controller"):
-            return str(owner["name"]), text(owner, "uid", "metadata.ownerReferences.")
-    labels = mapping(metadata, "labels", "metadata.")
-    uid = text(labels, JOB_UID, "metadata.labels.")
-    return (text(labels, JOB_NAME, "metadata.labels."), uid) if uid else ("", "")
+def job_of(metadata: Json) -> JobId:
+    """Return the Job of the pod that has this metadata."""
+    named(metadata, "ownerReferences", "metadata.")  # the API server validates a pod only after the webhook
+    return KubePod({"metadata": metadata}).job
 
 
 def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
@@ -141,7 +133,7 @@ def environment(
         groups.append(({"name": "KONDUCTOR_HOLDER", "value": PLACEHOLDER.sub(r"$(KONDUCTOR_\1)", wanted.holder)},))
     if wanted.run:
         groups.append((_from_field("KONDUCTOR_RUN", f"metadata.annotations['{Annotation.RUN}']"),))
-    if uid := job_of(metadata)[1]:
+    if uid := job_of(metadata).uid:
         groups.append(({"name": JOB_STAMP, "value": str(job.stamp(uid))},))
     return [*groups, _arrival(metadata)]
 
@@ -170,7 +162,7 @@ def _arrival(metadata: Json) -> tuple[dict[str, Any], ...]:
     """Return the variables of the pod's participant. The kubelet fills in the values: a new pod has no uid yet."""
     annotations = mapping(metadata, "annotations", "metadata.")
     labels, job = mapping(metadata, "labels", "metadata."), job_of(metadata)
-    is_indexed = bool(job[1]) and JOB_INDEX in annotations
+    is_indexed = bool(job.uid) and JOB_INDEX in annotations
     is_labelled = (labels.get(JOB_NAME, ""), labels.get(JOB_UID)) == job
     who = participant_of(
         ("$(KONDUCTOR_POD_NAME)", "$(KONDUCTOR_POD_UID)"),

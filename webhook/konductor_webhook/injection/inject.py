@@ -21,7 +21,6 @@ from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import (
     COORDINATED_LABEL,
     DONE_INDEXES,
-    JOB_INDEX,
     POOL,
     PREFIX,
     SCHEDULING_GATE,
@@ -32,6 +31,7 @@ from konductor_core.pods.annotations import (
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.doubts import doubts
 from konductor_core.pods.variables import Variables
+from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.shapes import items, mapping, named
 from konductor_core.work.attempts import called
 from konductor_core.work.jobs import is_within, ranges_of

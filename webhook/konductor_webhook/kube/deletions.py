@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.kube_client import ApiError, Conflict, Scope
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.shapes import mapping, text
 from konductor_core.work import tombstones
 from konductor_core.work.attempts import Attempt
@@ -95,6 +96,6 @@ class Deletions:
 def _debtor(kind: str, body: Json) -> Attempt | Job | None:
     """Return a Job whose pods arrive somewhere, or such a pod if it has ended; None for any other object."""
     if kind == "Job":
-        return Job.of(body) if owes_arrivals(body) else None
+        return Job.of(body) if owes_arrivals(KubeJob(body)) else None
     pod = Attempt.of(body)
     return pod if pod is not None and pod.ended else None

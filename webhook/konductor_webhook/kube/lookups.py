@@ -6,9 +6,7 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.values.shapes import mapping, named
-from konductor_core.work.attempts import moment_ms
-from konductor_core.work.jobs import size_of
+from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_core.work.schedules import (
     FIRST_CREATED,
     SCHEDULED,
@@ -18,7 +16,7 @@ from konductor_core.work.schedules import (
     scheduled_time,
     work_of,
 )
-from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
+from konductor_webhook.injection.environment import NO_JOB, PodJob
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.kube.repeats import repeated_work, scheduled_work
 from konductor_webhook.validation.objects import referred, refuse_cycle
@@ -50,24 +48,24 @@ class Jobs:
         self._known: dict[str, PodJob] = {}
         self._asked: dict[tuple[str, str, str], asyncio.Task[PodJob]] = {}
 
-    async def of(self, namespace: str, pod: Json) -> PodJob:
+    async def of(self, namespace: str, body: Json) -> PodJob:
         """Return the Job of a pod, as far as the pod depends on it. Raises `InvalidInput` for malformed metadata."""
-        metadata = mapping(pod, "metadata")
-        name, uid = job_of(metadata)
-        if not any(owner.get("uid") == uid for owner in named(metadata, "ownerReferences", "metadata.")):
+        pod = KubePod(body)
+        name, uid = pod.job
+        if not any(owner.get("uid") == uid for owner in pod.owners):
             return NO_JOB
         if uid in self._known:
             return self._known[uid]
         asked = namespace, name, uid
         if asked not in self._asked:
-            self._asked[asked] = asyncio.create_task(self._look_up(*asked, metadata))
+            self._asked[asked] = asyncio.create_task(self._look_up(*asked, pod))
             self._asked[asked].add_done_callback(lambda _: self._asked.pop(asked))
         return await asyncio.shield(self._asked[asked])  # a review that is given up ends no lookup of others
 
-    async def _look_up(self, namespace: str, name: str, uid: str, pod: Json) -> PodJob:
+    async def _look_up(self, namespace: str, name: str, uid: str, pod: KubePod) -> PodJob:
         try:
-            job = await self._cluster.job(namespace, name)
-            if job is None or job["metadata"]["uid"] != uid:
+            job = KubeJob(await self._cluster.job(namespace, name) or {})
+            if job.uid != uid:
                 return PodJob(scheduled=f"its Job {name} does not exist any more")
             found = await self._describe(job, pod)
         except ApiError as error:
@@ -75,31 +73,29 @@ class Jobs:
             return PodJob(scheduled=f"its Job cannot be read: {error}", is_unread=True)
         if len(self._known) >= MAX_CACHED:
             self._known.clear()
-        if job["spec"].get("completions") or found.completions != 1:  # a work queue of one pod may get more later
+        if job.spec.get("completions") or found.completions != 1:  # a work queue of one pod may get more later
             self._known[uid] = found
         return found
 
-    async def _describe(self, job: Json, pod: Json) -> PodJob:
+    async def _describe(self, job: KubeJob, pod: KubePod) -> PodJob:
         """Return what pods need of a Job. Its CronJob has the time zone and the schedule."""
-        metadata = job["metadata"]
-        namespace = metadata["namespace"]
+        metadata, namespace = job.metadata, job.namespace
         cron_job = await self._cluster.cron_job(namespace, name) if (name := cron_job_of(metadata)) else None
         zoned_by = cron_job if is_by_hand(metadata) else None  # a scheduled Job keeps the zone of its creation
         scheduled, work = scheduled_time(metadata, zoned_by), work_of(metadata, zoned_by)
-        if cron_job and not isinstance(scheduled, str) and SCHEDULED in mapping(metadata, "annotations"):
+        if cron_job and not isinstance(scheduled, str) and SCHEDULED in job.annotations:
             work = scheduled_work(cron_job, scheduled)
-        if cron_job and not isinstance(scheduled, str) and SCHEDULED not in mapping(metadata, "annotations"):
-            template = mapping(mapping(job["spec"], "template"), "metadata")  # a second review finds no variables
-            annotations = {**mapping(pod, "annotations"), **mapping(template, "annotations")}
+        if cron_job and not isinstance(scheduled, str) and SCHEDULED not in job.annotations:
+            annotations = {**pod.annotations, **job.template.annotations}  # a second review finds no variables
             others = await self._cluster.jobs(namespace)
-            work = repeated_work({**pod, "annotations": annotations}, scheduled, cron_job, others)
-        first, is_rerun = first_created(metadata), FIRST_CREATED in mapping(metadata, "annotations")
+            work = repeated_work({**pod.metadata, "annotations": annotations}, scheduled, cron_job, others)
+        first, is_rerun = first_created(metadata), FIRST_CREATED in job.annotations
         return PodJob(
-            job["spec"].get("completions") or int(size_of(job["spec"]) == 1),
+            job.spec.get("completions") or int(job.size == 1),
             scheduled,
             work,
             created_ms=int(first.timestamp()) * 1000 if first else 0,
-            rerun_ms=moment_ms(metadata.get("creationTimestamp")) if is_rerun else 0,
+            rerun_ms=job.created_ms if is_rerun else 0,
         )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core import errors
 from konductor_core.check.check import check_alone
@@ -12,6 +12,7 @@ from konductor_core.errors import InvalidInput, KonductorError, Superseded, quot
 from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import TemplateVariables
+from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import items, mapping
 from konductor_webhook.injection.checks import overrun
 from konductor_webhook.injection.environment import NO_JOB
@@ -66,23 +67,21 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     if is_known(where, document, old):
         return ()
     found = misplaced(document, where.template)
-    template = _at(document, where.template)
-    metadata = mapping(template, "metadata")
-    labels, annotations = (mapping(metadata, each, "metadata.") for each in ("labels", "annotations"))
+    template = KubeObject(_at(document, where.template))
     scheduled = _ANY_TIME if where.kind.endswith("Job") else NO_JOB.scheduled
-    variables = TemplateVariables(labels, annotations, scheduled)
+    variables = TemplateVariables(template.labels, template.annotations, scheduled)
     try:
-        plain: dict[str, Any] = {**template, "metadata": {**metadata, "annotations": variables.replaced()}}
-        if where.kind.endswith("Job") and Annotation.HOLD_UNTIL in annotations:
-            plain["metadata"]["ownerReferences"] = [_ANY_JOB]
-        injection = inject(plain, defaults)
+        metadata = {**template.metadata, "annotations": variables.replaced()}
+        if where.kind.endswith("Job") and Annotation.HOLD_UNTIL in template.annotations:
+            metadata["ownerReferences"] = [_ANY_JOB]
+        injection = inject({**template.body, "metadata": metadata}, defaults)
     except InvalidInput as error:
         message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
         raise InvalidInput(message, hint=error.hint) from None
     found += [f"its pods are refused unless something gives them the {each}" for each in variables.missing]
     if injection.wanted.asks:
         found += _warnings(where, injection.wanted, _at(document, where.maker))
-        found += problems(mapping(template, "spec"), mapping(injection.pod, "spec"), defaults.limits)
+        found += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
         found += check_alone({**document, "kind": where.kind})
     return (*map(variables.restored, injection.warnings), *(f"konductor: {each}" for each in found))
 
@@ -94,14 +93,13 @@ def is_known(where: Template, document: Json, old: Json) -> bool:
 
 def coordination(where: Template, document: Json) -> Coordination:
     """Return the coordination that the annotations of a valid template ask for."""
-    metadata = mapping(_at(document, where.template), "metadata")
-    labels, annotations = (mapping(metadata, each, "metadata.") for each in ("labels", "annotations"))
-    return Coordination.from_annotations(TemplateVariables(labels, annotations, _ANY_TIME).replaced())
+    template = KubeObject(_at(document, where.template))
+    return Coordination.from_annotations(TemplateVariables(template.labels, template.annotations, _ANY_TIME).replaced())
 
 
 def acquire_namespace(where: Template, document: Json) -> str:
     """Return the namespace in which a template's pods acquire, as it is written; nothing for their own."""
-    annotations = mapping(mapping(_at(document, where.template), "metadata"), "annotations", "metadata.")
+    annotations = KubeObject(_at(document, where.template)).annotations
     return str(annotations.get(Annotation.ACQUIRE_NAMESPACE, "")).strip()
 
 
@@ -112,8 +110,7 @@ _ANY_JOB: Final = {"kind": "Job", "name": "any", "uid": "any", "controller": Tru
 
 def _is_made_by_another(document: Json) -> bool:
     """Return whether another workload, whose template was checked already, created the document."""
-    owners = items(mapping(document, "metadata"), "ownerReferences", "metadata.")
-    return any(owner.get("controller") and owner.get("kind") in _MAKERS for owner in owners)
+    return KubeObject(document).controller.get("kind") in _MAKERS
 
 
 _MAKERS: Final = frozenset(kind for _, kind in TEMPLATES)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.flows.protocol import objects
 from konductor_core.values.durations import SECOND
-from konductor_core.work.attempts import moment_ms
+from konductor_core.values.kube_objects import KubeObject
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
@@ -80,5 +80,5 @@ class Epochs:
         if first and first.detail == f"by {epoch.owner}" and not target.key:
             body = await self._api.get(target)
             if body is not None and f"cr/{body['metadata']['uid']}" == epoch.owner:
-                at_ms = min(at_ms, moment_ms(body["metadata"].get("creationTimestamp")) or at_ms)
+                at_ms = min(at_ms, KubeObject(body).created_ms or at_ms)
         return Start(at_ms)

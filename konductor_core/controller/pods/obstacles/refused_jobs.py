@@ -12,6 +12,7 @@ from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import WAITS
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.kube_objects import KubeJob
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -84,7 +85,7 @@ class RefusedJobs:
         found = []
         for each in [*refusals.values()][-JOBS_READ:]:
             job = await self._api.get(each.job)
-            if job is not None and job["metadata"]["uid"] == each.uid and _lacks_pods(job):
+            if job is not None and job["metadata"]["uid"] == each.uid and _lacks_pods(KubeJob(job)):
                 found.append(Obstacle(each.job.id, each.text, _owed_by(job)))
         if not found:
             return []
@@ -93,16 +94,14 @@ class RefusedJobs:
         return [each._replace(others=others) for each in found]
 
 
-def _lacks_pods(job: Mapping[str, Any]) -> bool:
+def _lacks_pods(job: KubeJob) -> bool:
     """Tell if the Job controller still tries to create pods for a Job."""
-    spec, status = job.get("spec") or {}, job.get("status") or {}
-    ends = {each.get("type") for each in status.get("conditions") or () if each.get("status") == "True"}
-    wanted, succeeded = int(spec.get("parallelism", 1)), int(status.get("succeeded", 0))
-    if (completions := spec.get("completions")) is not None:
-        wanted = min(wanted, completions - succeeded)
-    elif succeeded:
+    wanted = int(job.spec.get("parallelism", 1))
+    if (completions := job.spec.get("completions")) is not None:
+        wanted = min(wanted, completions - job.succeeded)
+    elif job.succeeded:  # a work queue gets no more pods after its first success
         return False
-    return not spec.get("suspend") and ends.isdisjoint({"Complete", "Failed"}) and status.get("active", 0) < wanted
+    return not job.is_suspended and not job.outcome and job.status.get("active", 0) < wanted
 
 
 def _owed_by(job: Mapping[str, Any]) -> tuple[str, ...]:

@@ -1,0 +1,149 @@
+"""The reader of Kubernetes' objects: what the JSON of a pod or a Job means, whatever Konductor does with it.
+
+A reader wraps an answer of the API, a manifest or a template, and copies nothing. An absent part reads as empty.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from konductor_core.values.shapes import Json, items, mapping, text
+
+JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
+"""Annotation of the pods of an Indexed Job."""
+
+JOB_UID: Final = "batch.kubernetes.io/controller-uid"
+JOB_NAME: Final = "batch.kubernetes.io/job-name"
+"""Labels of the pods of a Job."""
+
+ENDED_PHASES: Final = frozenset({"Succeeded", "Failed"})
+"""The phases of a pod whose containers have stopped for good."""
+
+
+def moment_ms(timestamp: str | None) -> int:
+    """Return the RFC 3339 time of an API object in ms since 1970; 0 for none."""
+    return round(datetime.fromisoformat(timestamp).timestamp() * 1000) if timestamp else 0
+
+
+def job_labels(name: str, uid: str) -> dict[str, str]:
+    """Return the labels that the API server gives to a Job and its pods, unless the Job has `manualSelector`."""
+    return {JOB_UID: uid, JOB_NAME: name, "controller-uid": uid, "job-name": name}
+
+
+class JobId(NamedTuple):
+    """The name and the uid of a Job. Both are empty for a pod without one."""
+
+    name: str = ""
+    uid: str = ""
+
+
+class KubeObject:
+    """An object of any kind. Raises `InvalidInput` if a part has the wrong type, as only a manifest's can."""
+
+    def __init__(self, body: Json) -> None:
+        self.body = body
+        self.metadata = metadata = mapping(body, "metadata")
+        self.spec = mapping(body, "spec")
+        self.status = mapping(body, "status")
+        self.name: str = metadata.get("name", "")
+        self.namespace: str = metadata.get("namespace", "")
+        self.uid: str = metadata.get("uid", "")
+        self.version: str = metadata.get("resourceVersion", "")
+        self.labels = mapping(metadata, "labels", "metadata.")
+        self.annotations = mapping(metadata, "annotations", "metadata.")
+        self.owners = items(metadata, "ownerReferences", "metadata.")
+        self.conditions = items(self.status, "conditions", "status.")
+        self.is_deleting = bool(metadata.get("deletionTimestamp"))
+
+    @property
+    def created_ms(self) -> int:
+        """The time of its creation; 0 if it was not created yet."""
+        return moment_ms(self.metadata.get("creationTimestamp"))
+
+    @property
+    def controller(self) -> Json:
+        """The reference to the owner that controls it, or an empty one."""
+        return next((owner for owner in self.owners if owner.get("controller")), {})
+
+    def condition(self, *types: str) -> Json:
+        """Return the first condition of these types that is true, or an empty one."""
+        for condition in self.conditions:
+            if condition.get("type") in types and condition.get("status") == "True":
+                return condition
+        return {}
+
+
+class KubePod(KubeObject):
+    """A pod, or a template of pods. `index` is its completion index, empty unless its Job is Indexed."""
+
+    def __init__(self, body: Json) -> None:
+        super().__init__(body)
+        self.phase: str = self.status.get("phase", "")
+        self.has_ended = self.phase in ENDED_PHASES
+        self.index: str = self.annotations.get(JOB_INDEX, "")
+        self.init_containers = items(self.spec, "initContainers", "spec.")
+        self.app_containers = items(self.spec, "containers", "spec.")
+        self.init_statuses = items(self.status, "initContainerStatuses", "status.")
+        self.app_statuses = items(self.status, "containerStatuses", "status.")
+
+    @property
+    def controlling_job(self) -> JobId:
+        """The Job that counts the pod, and replaces it after a failure. An orphan has none."""
+        owner = self.controller
+        if owner.get("kind") != "Job":
+            return JobId()
+        return JobId(owner.get("name", ""), text(owner, "uid", "metadata.ownerReferences."))
+
+    @property
+    def job(self) -> JobId:
+        """The Job whose work the pod does. An orphan has it only in its labels, which `manualSelector` leaves out."""
+        job = self.controlling_job
+        if not job.name and (uid := text(self.labels, JOB_UID, "metadata.labels.")):
+            return JobId(text(self.labels, JOB_NAME, "metadata.labels."), uid)
+        return job
+
+    @property
+    def is_interrupted(self) -> bool:
+        """True if it is being deleted or evicted. Its program may exit with 0 then, without having done its work."""
+        return self.is_deleting or bool(self.condition("DisruptionTarget"))
+
+    @property
+    def may_restart(self) -> bool:
+        """True if the kubelet may start a container of its app again, by the pod's policy or by the container's."""
+        policy = self.spec.get("restartPolicy", "Always")
+        return any(
+            (container.get("restartPolicy") or policy) != "Never" or container.get("restartPolicyRules")
+            for container in self.app_containers or [{}]
+        )
+
+
+class KubeJob(KubeObject):
+    """A Job. `outcome` is `Complete` or `Failed` once it has ended, and `reason` and `message` say why.
+
+    `FailureTarget` and `SuccessCriteriaMet` are no outcome: the Job's pods still run then.
+    """
+
+    def __init__(self, body: Json) -> None:
+        super().__init__(body)
+        self.template = KubePod(mapping(self.spec, "template", "spec."))
+        self.is_indexed = self.spec.get("completionMode") == "Indexed"
+        self.is_suspended = bool(self.spec.get("suspend"))
+        self.succeeded: int = self.status.get("succeeded") or 0
+        end = self.condition("Complete", "Failed")
+        self.outcome: str = end.get("type", "")
+        self.reason: str = end.get("reason", "")
+        self.message: str = end.get("message", "")
+        self.ended_ms = moment_ms(end.get("lastTransitionTime"))
+
+    @property
+    def size(self) -> int:
+        """The number of its pods that must succeed: its completions, or the parallelism of a work queue."""
+        sizes = (self.spec.get("completions"), self.spec.get("parallelism"), 1)
+        return next(int(size) for size in sizes if size is not None)
+
+    @property
+    def manager(self) -> str:
+        """The controller that may replace the Job after a failure, such as `jobset/train`. A CronJob never does."""
+        owner = self.controller
+        return f"{owner['kind'].lower()}/{owner['name']}" if owner and owner["kind"] != "CronJob" else ""
