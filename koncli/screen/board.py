@@ -15,7 +15,11 @@ from koncli.follow import AT_ONCE, Follower
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
-from konductor_core.flows.reading.scenes import NamespaceSnapshot, read_awaited, read_failed_waits, read_hosts
+from konductor_core.flows.reading.scenes import (
+    NamespaceSnapshot,
+    read_failed_waits,
+    read_surroundings,
+)
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
@@ -90,8 +94,7 @@ class Board:
         self._causes: tuple[Cause, ...] | None = None
 
     def _find(self) -> list[tuple[Kind, str]]:
-        namespace, run = self._client.namespace, self._client.driver.run
-        found = NamespaceSnapshot(namespace, (), run(read_awaited(namespace)), hosts=tuple(run(read_hosts(namespace))))
+        found = self._client.driver.run(read_surroundings(self._client.namespace))
         with self._lock:
             self._surroundings, self._causes = found, None
         return self._client.objects()

@@ -15,12 +15,11 @@ from koncli.ui.state import State
 from konductor_core.client import Konductor
 from konductor_core.errors import KonductorError, NotFound, Unavailable, Unreadable
 from konductor_core.flows.reading.scenes import (
-    Awaited,
     NamespaceSnapshot,
     read_awaited,
     read_failed_waits,
-    read_hosts,
     read_object,
+    read_surroundings,
 )
 from konductor_core.values.identity import Kind, ObjectRef
 
@@ -60,8 +59,7 @@ class Feed:
         self._lock = threading.Lock()
         self._read_objects: dict[tuple[Kind, str], tuple[list[Status], int]] = {}
         self._unreadable: dict[ObjectRef, Unreadable] = {}
-        self._awaited = Awaited()
-        self._hosts: tuple[NamespaceSnapshot, ...] = ()
+        self._surroundings = NamespaceSnapshot(client.namespace, ())
         self._failed_waits: dict[tuple[Kind, str], dict[str, ObjectRef]] = {}
         self._beyond: frozenset[tuple[Kind, str]] = frozenset()
         self._ahead_ms = 0.0
@@ -104,18 +102,12 @@ class Feed:
             read = [self._read_objects[key] for key in sorted(self._read_objects)]
             read += [([each], 0) for each in more if all(each.ref != known.ref for found, _ in read for known in found)]
             now_ms = self._trouble_ms if self._trouble else self._now_ms()
-            state = State.at(
-                now_ms,
-                self.namespace,
-                [status for statuses, _ in read for status in statuses],
-                self._awaited,
-                len(self._beyond - self._read_objects.keys()) + sum(unread for _, unread in read),
-                trouble=self._trouble,
-                partial=partial,
-                unreadable=dict(self._unreadable),
-            )
+            statuses = tuple(status for statuses, _ in read for status in statuses)
+            unread = len(self._beyond - self._read_objects.keys()) + sum(unread for _, unread in read)
             failed = {pod: ref for key in self._read_objects for pod, ref in self._failed_waits.get(key, {}).items()}
-            return replace(state, scene=replace(state.scene, hosts=self._hosts, failed_waits=failed))
+            scene = replace(self._surroundings, statuses=statuses, unread=unread, failed_waits=failed)
+            state = State.at(now_ms, scene)
+            return replace(state, trouble=self._trouble, partial=partial, unreadable=dict(self._unreadable))
 
     def keys(self, ref: ObjectRef) -> Sequence[Status]:
         """Return the keys of a keyed object that are in use, and those used last; none while Redis is away."""
@@ -139,8 +131,7 @@ class Feed:
 
     def _find(self) -> list[tuple[Kind, str]]:
         found = self._client.objects()
-        self._read_awaited()
-        self._hosts = tuple(self._client.driver.run(read_hosts(self.namespace)))
+        self._note(self._client.driver.run(read_surroundings(self.namespace)))
         with self._lock:
             self._beyond = frozenset(found[OBJECTS:])
             for key in self._read_objects.keys() - found:  # no nudge tells that the server was emptied
@@ -148,15 +139,17 @@ class Feed:
         return found[:OBJECTS]
 
     def _read_awaited(self) -> None:
-        awaited = self._client.driver.run(read_awaited(self.namespace))
+        self._note(replace(self._surroundings, awaited=self._client.driver.run(read_awaited(self.namespace))))
+
+    def _note(self, surroundings: NamespaceSnapshot) -> None:
         with self._lock:
-            self._awaited = awaited
-            self._ahead_ms = awaited.now_ms - time.monotonic() * 1000
+            self._surroundings = surroundings
+            self._ahead_ms = surroundings.awaited.now_ms - time.monotonic() * 1000
 
     def _read(self, key: tuple[Kind, str]) -> int | None:
         ref = ObjectRef(key[0], self.namespace, key[1])
         self.histories.changed(*key)
-        if ref in self._awaited.waiters or ref in self._awaited.listeners:
+        if ref in self._surroundings.awaited.waiters or ref in self._surroundings.awaited.listeners:
             self._read_awaited()
         try:
             statuses, unread = self._client.driver.run(read_object(ref))

@@ -11,16 +11,16 @@ from koncli.ui.links import Linker
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.past.history import history
-from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import PermitStatus
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from markupsafe import Markup
 
     from konductor_core.errors import Unreadable
     from konductor_core.explain.past.history import History
+    from konductor_core.flows.reading.scenes import NamespaceSnapshot
     from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
@@ -44,22 +44,10 @@ class State:
     histories: Mapping[ObjectRef, Sequence[Event]] = field(default_factory=dict)
 
     @classmethod
-    def at(
-        cls,
-        now_ms: int,
-        namespace: str,
-        statuses: Iterable[Status],
-        awaited: Awaited,
-        unread: int = 0,
-        *,
-        trouble: str = "",
-        partial: bool = False,
-        unreadable: Mapping[ObjectRef, Unreadable] | None = None,
-    ) -> State:
+    def at(cls, now_ms: int, scene: NamespaceSnapshot) -> State:
         """Return the state as it is at `now_ms` on the server's clock, so that durations count to that moment."""
-        moved = tuple(_moved(each, now_ms) for each in statuses)
-        scene = NamespaceSnapshot(namespace, moved, replace(awaited, now_ms=now_ms), unread)
-        return cls(scene, now_ms, trouble, partial, unreadable or {})
+        moved = tuple(_moved(status, now_ms) for status in scene.statuses)
+        return cls(replace(scene, statuses=moved, awaited=replace(scene.awaited, now_ms=now_ms)), now_ms)
 
     @property
     def namespace(self) -> str:

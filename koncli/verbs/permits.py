@@ -30,7 +30,7 @@ from koncli.output.progress import Waiting
 from koncli.verbs.defining import define
 from koncli.verbs.holders import acting, asking
 from konductor_core.errors import InvalidInput, NotFound, quoted
-from konductor_core.values.legacy import deployment_of
+from konductor_core.values.guests import holder_in, split_guest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -159,11 +159,18 @@ def add_force_release(group: Group, kind: Kind, *, example: str) -> None:
         lease = next((each for each in handle.status().holders if each.holder == who), None)
         outcome = str(handle.force_release(who))
         app.report(ref, *release_shown(ref, holder=who, outcome=outcome))
-        if lease and (deployment := deployment_of(lease.pod)):
+        if lease is None or not lease.pod:
+            return
+        from konductor_core.flows.reading import origins  # slow to import
+        from konductor_core.values.origins import Origins
+
+        known = Origins(app.client(ref.namespace).driver.run(origins.read(ref.namespace)))
+        origin = known.of(holder_in(ref.namespace, lease.namespace, lease.pod))
+        if origin.kind == "Deployment":
             from konductor_core.explain.live.sentences import of_guest
 
             message(
-                f"deployment/{deployment}{of_guest(lease)} holds {ref.id} as long as it runs: "
+                f"deployment/{split_guest(origin.name)[1]}{of_guest(lease)} holds {ref.id} as long as it runs: "
                 "its next pod acquires it again, unless you scale it down"
             )
 

@@ -29,6 +29,7 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
                                                   TTL 60 s, kept by the controller
+    konductor:{ns}:origins                hash    pod -> JSON of its workload; TTL 7 days, kept by the controller
     konductor:{ns}:pulse                  string  when a controller last reached Redis, the end of the grace period
                                                   after a gap, and that after a change of Redis' address; TTL 24 h
     konductor:{ns}:holds                  zset    object, a newline and the holder of a hold -> when its lease was last
@@ -193,6 +194,11 @@ def dirty(namespace: str) -> str:
 def awaited(namespace: str) -> str:
     """Return the key of the absent objects that requests wait for."""
     return _of(namespace, "awaited")
+
+
+def origins(namespace: str) -> str:
+    """Return the key that has the Job or other workload of each pod."""
+    return _of(namespace, "origins")
 
 
 def obstacles(namespace: str) -> str:

@@ -13,6 +13,8 @@ _DEPLOYED: Final = re.compile(
 )
 _GENERATED: Final = re.compile(r"(.+)-[bcdfghjklmnpqrstvwxz2456789]{5}")
 """Names that Kubernetes has generated: their letters make no words."""
+_SCHEDULED: Final = re.compile(r"((.+)-(?:2[5-9]|[3-9]\d)\d{6})(?:-(\d+))?")
+"""The Job of a CronJob, and an index. The time is in minutes since 1970, which no date such as 20261229 can be."""
 
 
 def deployment_of(pod: str) -> str:
@@ -25,6 +27,30 @@ def workload_of(pod: str) -> str:
     """Return the Deployment or Job that a pod's name shows, such as `load` for `load-x7k2p`, else the pod itself."""
     match = _DEPLOYED.fullmatch(pod) or _GENERATED.fullmatch(pod)
     return match[1] if match else pod
+
+
+def guess_origin(pod: str) -> tuple[str, str, str]:
+    """Return the kind, name and index of the workload that a pod's name shows.
+
+    `stage-2-x7k2p` is taken for a pod of the Job `stage-2`, because a Job `stage` may not exist.
+    """
+    workload = workload_of(pod)
+    if deployment_of(pod):
+        return "Deployment", workload, ""
+    if match := _SCHEDULED.fullmatch(workload):
+        return "Job", match[1], match[3] or ""
+    return "Pod" if workload == pod else "Job", workload, ""
+
+
+def without_scheduled_time(job: str) -> str:
+    """Return the CronJob that a Job's name shows, else the Job. Kubernetes tells a pod its CronJob in no other way."""
+    match = _SCHEDULED.fullmatch(job)
+    return match[2] if match else job
+
+
+def without_last_part(pod: str) -> str:
+    """Return the Job that a pod may have, whatever its name ends with: `load` for `load-a`. Else return the pod."""
+    return re.sub(r"-[^-/]*$", "", pod)
 
 
 def workloads_of(pod: str) -> list[str]:

@@ -17,7 +17,7 @@ from koncli.ui.state import State
 from koncli.ui.views import holder, pipeline, timeline
 from koncli.ui.views.load import chart
 from konductor_core import Konductor
-from konductor_core.flows.reading.scenes import Awaited, read_scene
+from konductor_core.flows.reading.scenes import NamespaceSnapshot, read_scene
 from konductor_core.values.identity import ObjectRef
 from tests.core.test_history import EVENTS, OBJECTS
 from tests.support.past import remember
@@ -73,7 +73,7 @@ def test_a_run_is_over_when_its_jobs_are_or_nothing_has_happened_for_minutes(k: 
     k.barrier("extracted").define(1)
     k.barrier("extracted").arrive("orders")
     state = remember(k)
-    late = State.at(state.read_ms + 6 * MINUTE, "etl", state.scene.statuses, Awaited())
+    late = State.at(state.read_ms + 6 * MINUTE, NamespaceSnapshot("etl", state.scene.statuses))
     assert not pipeline.view(state, {})["is_over"]
     assert pipeline.view(state, {}, (), {"orders": "Complete"})["is_over"]
     assert pipeline.view(replace(late, histories=state.histories), {})["is_over"]
@@ -163,7 +163,7 @@ def test_any_history_can_be_shown(written: dict[str, list[Event]]) -> None:
     """Users can write anything under the keys of their namespace."""
     histories = {ObjectRef.parse(name, "etl"): events for name, events in written.items()}
     state = replace(
-        State.at(NOW, "etl", [mutex("m", "a", "b"), barrier("b", 2, ("load",))], Awaited()), histories=histories
+        State.at(NOW, NamespaceSnapshot("etl", (mutex("m", "a", "b"), barrier("b", 2, ("load",))))), histories=histories
     )
     for run in pipeline.view(state, {})["runs"]:
         assert boxes(state, run=run)

@@ -20,7 +20,7 @@ from koncli.ui.views import objects, overview
 from koncli.ui.views.graph import draw
 from koncli.ui.views.pipeline import view as pipeline_view
 from koncli.ui.views.shares import share_of
-from konductor_core.flows.reading.scenes import Awaited
+from konductor_core.flows.reading.scenes import NamespaceSnapshot
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import NOW, barrier, lease, mutex, permits, waiter
@@ -38,7 +38,7 @@ ETL = [
 
 
 def state(*statuses: Any) -> State:
-    return State.at(NOW, "etl", statuses, Awaited())
+    return State.at(NOW, NamespaceSnapshot("etl", statuses))
 
 
 def rows(*statuses: Any, **query: str) -> list[str]:
@@ -100,7 +100,7 @@ def test_the_longest_wait_of_an_object_counts() -> None:
 
 def test_the_time_until_the_next_start_counts_down_between_two_reads() -> None:
     api = permits(Kind.SEMAPHORE, "api", (), (waiter("w"),), spec=SemaphoreSpec(1, window_ms=60_000))
-    later = State.at(NOW + 20_000, "etl", [replace(api, in_use=1, next_change_ms=50_000)], Awaited())
+    later = State.at(NOW + 20_000, NamespaceSnapshot("etl", (replace(api, in_use=1, next_change_ms=50_000),)))
     assert later.causes[0].text.endswith("the next may start in 30s")
 
 

@@ -14,7 +14,7 @@ from konductor_core.explain.live.graph import failures, unmet
 from konductor_core.explain.live.sentences import counted
 from konductor_core.explain.past.runs import PAUSE
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
-from konductor_core.values.legacy import deployment_of, workloads_of
+from konductor_core.values.legacy import workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from koncli.ui.uses import How
     from konductor_core.explain.past.activities import Activity
     from konductor_core.explain.past.runs import Run
+    from konductor_core.values.origins import Origins
 
     States = dict[str, tuple[str, str]]
     """The state of each job and object, and its tone."""
@@ -48,52 +49,52 @@ def view(
 
     The query may have the name of a `run`. If that has ended, the graph shows only what took place in it.
     """
-    shown = timeline.view(state, query)
-    run, job_of = shown["run"], partial(_job_of, {use.actor for use in planned})
+    shown, origins = timeline.view(state, query), state.graph.origins
+    run, job_of = shown["run"], partial(_job_of, origins, {use.actor for use in planned})
     ended = {job_of(job): phase for job, phase in (phases or {}).items()}
-    is_over = run is not None and _is_over(run, state.graph.now_ms, ended, job_of)
+    is_over = run is not None and _is_over(run, state, ended, job_of)
     done = {Use(job_of(each.actor), each.ref.id, _DONE[each.kind]) for each in run.activities} if run else set()
     if run and run.end_ms is not None and query.get("run"):
         objects = {use.object for use in done}
         uses = done | {use for use in _conditions(state) if use.object in objects}
-        states = _past_shares(run.activities) | _past_states(run, job_of, is_over=is_over)
+        states = _past_shares(run.activities) | _past_states(run, origins, job_of, is_over=is_over)
     else:
         present = set(_present(state, job_of))
         uses = present | done | {*_conditions(state), *planned}
         states = _past_shares(state.past.activities)
-        states |= _past_states(run, job_of, is_over=is_over) if run else {}
+        states |= _past_states(run, origins, job_of, is_over=is_over) if run else {}
         states |= _states(state, present, job_of)
         states |= {job: (phase.lower(), phase) for job, phase in ended.items()}
     shown |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     return {"drawing": draw(uses, states), **shown}
 
 
-def _job_of(planned: Collection[str], actor: str) -> str:
+def _job_of(origins: Origins, planned: Collection[str], actor: str) -> str:
     """Return the name under which the graph has an actor: that of its Job, if possible a planned one."""
-    names = workloads_of(actor)
+    names = [*origins.names(actor), *workloads_of(actor)]  # no origin names a StatefulSet
     return next((name for name in names if name in planned), names[0])
 
 
 # ------------------------------------------------------------------------- the past
 
 
-def _is_over(run: Run, now_ms: int, ended: Collection[str], job_of: JobOf) -> bool:
+def _is_over(run: Run, state: State, ended: Collection[str], job_of: JobOf) -> bool:
     """Return whether a run has ended for sure. Between two waits its Jobs may work for some time."""
-    jobs = {job_of(actor) for actor in run.actors if not deployment_of(actor)}
-    return run.end_ms is not None and (jobs.issubset(ended) or now_ms - run.end_ms > PAUSE)
+    jobs = {job_of(actor) for actor in run.actors if state.graph.origins.of(actor).kind != "Deployment"}
+    return run.end_ms is not None and (jobs.issubset(ended) or state.graph.now_ms - run.end_ms > PAUSE)
 
 
-def _past_states(run: Run, job_of: JobOf, *, is_over: bool) -> States:
+def _past_states(run: Run, origins: Origins, job_of: JobOf, *, is_over: bool) -> States:
     """Return the states of jobs after what they did last."""
-    return {job_of(actor): _past_state(found[-1], is_over=is_over) for actor, found in run.actors.items()}
+    return {job_of(actor): _past_state(found[-1], origins, is_over=is_over) for actor, found in run.actors.items()}
 
 
-def _past_state(last: Activity, *, is_over: bool) -> tuple[str, str]:
+def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str, str]:
     if word := timeline.FAILURES.get(last.outcome):
         return word, "failed"
     if last.kind == "arrived":
         return "arrived", "arrived"
-    is_at_work = deployment_of(last.actor) or (last.kind != "held" and not is_over)
+    is_at_work = origins.of(last.actor).kind == "Deployment" or (last.kind != "held" and not is_over)
     return ("works", "works") if is_at_work else ("ended", "ended")
 
 

@@ -11,7 +11,16 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
-from konductor_core.explain.live.graph import Held, Wait, aliases, failures, fits, is_paused, outstanding, unmet
+from konductor_core.explain.live.graph import (
+    Held,
+    Wait,
+    counted_as,
+    failures,
+    fits,
+    is_paused,
+    outstanding,
+    unmet,
+)
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind, ObjectRef
@@ -80,10 +89,10 @@ class Blockers:
         for wait in graph.waits():
             for name in {wait.holder, wait.root, wait.actor}:
                 self._named[_located(graph.namespace, name)].append(wait)
-            for name in aliases(wait.holder, wait.actor):
+            for name in graph.origins.aliases(wait.holder, wait.actor):
                 self._aliased[_located(graph.namespace, name)].append(wait)
         for obstacle in graph.obstacles.values():
-            for name in {obstacle.who[4:]} if obstacle.is_quota else aliases(obstacle.who):
+            for name in {obstacle.who[4:]} if obstacle.is_quota else graph.origins.aliases(obstacle.who):
                 self._obstacles[_located(graph.namespace, name)].append((graph.namespace, obstacle))
         for deadlock in find_deadlocks(graph):
             self._deadlocked |= dict.fromkeys((step.wait for step in deadlock.steps), self._deadlock(deadlock))
@@ -231,7 +240,7 @@ class Blockers:
         if not isinstance(status, BarrierStatus) or status.remaining > len(at_work):  # else a quorum does without them
             yield from (FailedWork(closed.ref, failure.shown, failure) for failure in failures(status))
         for participant in at_work:
-            blockers = self._of_work(status.namespace, participant.id, participant.name)
+            blockers = self._of_work(status.namespace, *sorted(counted_as(closed.ref, [participant])))
             yield from blockers or [self._at("running", closed, participant.shown)]
 
     def _of_conditions(self, closed: Closed, gate: GateStatus) -> Iterator[Node]:

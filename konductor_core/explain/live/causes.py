@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, get_args
@@ -21,7 +21,7 @@ from konductor_core.models.base import Model, count, flag, internal, items, mome
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.durations import about
 from konductor_core.values.guests import holder_in, split_guest
-from konductor_core.values.legacy import workload_of, workloads_of
+from konductor_core.values.origins import Origin
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -121,7 +121,7 @@ class Diagnosis:
         failed = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
         blocks = self._victims({node: steps for node, steps in behind.items() if node not in evidence})
         remedies = [*remedies_of(graph, root, evidence, behind)]
-        remedies += () if root.type == "failed" else recovery(failed, statuses)
+        remedies += () if root.type == "failed" else recovery(self._graph, failed, statuses)
         line = _described(graph, root, evidence)
         is_timed = root.type == "paused" and resumes_by_itself(statuses[0])
         return Cause(
@@ -143,24 +143,28 @@ class Diagnosis:
         """Count by Job. A pod that has failed in its wait may be known twice: by the wait, and as a participant."""
         pods: defaultdict[str, dict[str, bool]] = defaultdict(dict)
         steps: dict[str, int] = {}
-        reported = {workloads_of(node.name)[-1] for node in behind if isinstance(node, FailedWork) and node.failure}
+        reported = {self._group(node) for node in behind if isinstance(node, FailedWork) and node.failure}
         for node, distance in behind.items():
             if isinstance(node, Wait):
                 guest, pod = split_guest(node.actor)
-                pod, is_job = holder_in(self._graph.namespace, guest or node.ref.namespace, pod), False
-            elif isinstance(node, FailedWork) and (node.failure or workloads_of(node.name)[-1] not in reported):
-                pod, is_job = node.name, bool(node.failure and node.failure.job)
+                pod = holder_in(self._graph.namespace, guest or node.ref.namespace, pod)
+                name = self._graph.origins.of(pod).group
+            elif isinstance(node, FailedWork) and (node.failure or self._group(node) not in reported):
+                pod, name = node.name, self._group(node)
             else:
                 continue
-            name = workloads_of(pod)[-1] if is_job or workload_of(pod) != pod else pod
             pods[name][pod] = isinstance(node, FailedWork)
             steps.setdefault(name, distance)
-        stages = sorted(set(steps.values()))
-        found = [
-            Victim(name=name, pod=min(own), pods=len(own), stage=steps[name], failed=all(own.values()))
+        stages = {distance: stage for stage, distance in enumerate(sorted(set(steps.values())), 1)}
+        return tuple(
+            Victim(name=name, pod=min(own), pods=len(own), stage=stages[steps[name]], failed=all(own.values()))
             for name, own in pods.items()
-        ]
-        return tuple(replace(victim, stage=stages.index(victim.stage) + 1) for victim in found)
+        )
+
+    def _group(self, work: FailedWork) -> str:
+        if work.failure and work.failure.job:
+            return Origin("Job", work.failure.job).group
+        return self._graph.origins.of(work.name).group
 
 
 def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:

@@ -6,13 +6,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.explain.live import sentences
-from konductor_core.explain.live.graph import aliases, outstanding, unmet
+from konductor_core.explain.live.graph import counted_as, outstanding, unmet
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model, count, moment, text
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
-from konductor_core.values.legacy import workload_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -173,8 +172,8 @@ class Chain:
     def _hindered(self, status: Status) -> set[str]:
         """Return the pods and Jobs that an object may be waiting for, and that cannot start."""
         graph = self._graph
-        missing = {name for each in outstanding(status) for name in (each.id, each.name)}
-        names = {who for who in graph.obstacles if not missing.isdisjoint(aliases(who, workload_of(who)))}
+        missing = counted_as(status.ref, outstanding(status))
+        names = {who for who in graph.obstacles if missing & graph.origins.aliases(who, graph.origins.of(who).work)}
         if isinstance(status, BarrierStatus) and status.phase == "Waiting" and status.remaining > len(status.missing):
             names |= {each.who for each in graph.obstacles.values() if each.is_quota and not each.owes}
         return names | {each.who for each in graph.refused_for(status.ref)}

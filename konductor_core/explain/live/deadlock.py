@@ -271,7 +271,7 @@ class Reduction:
         The barrier's waiters listen at the barrier itself, or at a gate that depends on it. Unless the missing
         arrivals are known, any actor that has not arrived may be one.
         """
-        absent = Absent(status)
+        absent = Absent(status, self.graph.origins)
         waiters = {self.actor(wait) for ref in (status.ref, waited_for) for wait in self.graph.listeners.get(ref, ())}
         return [wait for wait in self._queued_behind(waiters) if absent.has(wait.holder, wait.actor)]
 

@@ -19,7 +19,6 @@ from konductor_core.explain.live.sentences import deadlocked, elsewhere, standin
 from konductor_core.flows.reading.scenes import named_object
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in
-from konductor_core.values.legacy import workloads_of
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import Node
@@ -197,8 +196,8 @@ class _Subject:
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
         """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
         graph, parts = self.graph, self.graph.parts_of(what)
-        failed = {at: pod for pod, at in graph.failed_waits.items() if what in {pod, *workloads_of(pod)}}
-        hindered = [who for who in graph.obstacles if what in {who, who.removeprefix("job/"), *workloads_of(who)}]
+        failed = {at: pod for pod, at in graph.failed_waits.items() if what in {pod, *graph.origins.names(pod)}}
+        hindered = [who for who in graph.obstacles if who in {what, f"job/{what}"} or what in graph.origins.names(who)]
         if not self.chain.obstacles(hindered, 0) and not parts and not failed:
             raise _unknown(graph, what, ref)
         for at, pod in sorted(failed.items()):

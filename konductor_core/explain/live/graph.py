@@ -18,7 +18,7 @@ from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.guests import guest_of, holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.legacy import workload_of, workloads_of
+from konductor_core.values.origins import Origin, Origins, arrival_at
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -34,7 +34,7 @@ __all__ = [
     "Part",
     "Wait",
     "WaitGraph",
-    "aliases",
+    "counted_as",
     "failures",
     "fits",
     "has_failed",
@@ -131,13 +131,6 @@ class Part:
     who: Named
     has_arrived: bool
 
-    @property
-    def names(self) -> set[str]:
-        """The ID, the name that is shown, and that of its Job."""
-        who = self.who
-        job = who.shown.rpartition("-")[0] if who.id.rpartition("/")[2].isdecimal() else workload_of(who.shown)
-        return {who.id, who.shown, job, *((who.job, who.pod) if isinstance(who, Failure) else ())} - {""}
-
 
 class WaitGraph:
     """Leases and waits of a namespace. Objects that are waited for but do not exist have no status."""
@@ -173,14 +166,35 @@ class WaitGraph:
         for each in self.leases():
             for name in {each.holder, each.root}:
                 self._held_by[name].append(each)
+        self.origins = self._origins(scene)
         self.member_of = self._members()
         """The holder of each pod that shares a lease, or that waits while its Job has one."""
+
+    def _origins(self, scene: NamespaceSnapshot) -> Origins:
+        """Join the stored origins with what participants say of themselves, and with the names of pods in hosts."""
+        known = {}
+        for part in self.parts():
+            who, index = part.who, part.who.id.rpartition("/")[2]
+            if index.isdecimal() and who.shown.endswith(f"-{index}"):  # see `participant_of`
+                known[who.shown] = Origin("Job", who.shown.removesuffix(f"-{index}"), index)
+            elif isinstance(who, Failure) and who.job == who.shown:
+                known[who.job] = Origin("Job", who.job)
+        for host in scene.hosts:
+            for pod, origin in host.origins.items():
+                home = guest_of(pod, host.namespace) or host.namespace
+                known[_from(home, pod)] = origin._replace(name=_from(home, origin.name), arrivals=())
+        return Origins(known | scene.origins)
+
+    def _names_of(self, ref: ObjectRef, who: Named) -> set[str]:
+        """Return the names of a participant, and that of its Job."""
+        names = counted_as(ref, [who]) | {self.origins.of(who.shown).name}
+        return (names | {who.job, who.pod}) - {""} if isinstance(who, Failure) else names
 
     def _members(self) -> dict[str, str]:
         ends = ((each, each.end) for each in self.leases())
         jobs = {_from(each.lease.namespace, end.ref.name): each.holder for each, end in ends if end and end.uid}
         pods = {wait.actor for wait in self.waits() if wait.pod} if jobs else set()
-        waiting = {pod: jobs[name] for pod in sorted(pods) for name in workloads_of(pod)[:2] if name in jobs}
+        waiting = {pod: jobs[name] for pod in sorted(pods) for name in self.origins.names(pod)[:2] if name in jobs}
         return waiting | {pod: each.holder for each in self.leases() for pod in each.pods}
 
     def is_unused_key(self, ref: ObjectRef) -> bool:
@@ -240,7 +254,7 @@ class WaitGraph:
     def failures_of(self, name: str) -> list[tuple[ObjectRef, Failure]]:
         """Return the failures of a Job, an index or a pod, each with its object."""
         found = ((ref, failure) for ref in self.failed for failure in failures(self.statuses[ref]))
-        return [(ref, failure) for ref, failure in found if name in Part(ref, failure, has_arrived=False).names]
+        return [(ref, failure) for ref, failure in found if name in self._names_of(ref, failure)]
 
     def waits(self) -> list[Wait]:
         """Return all waits, those of a queue in its order."""
@@ -280,7 +294,7 @@ class WaitGraph:
         """Return the holders and waiters that may be the arrivals that a barrier misses, except its own waiters."""
         others = {wait.root for wait in self.waits()} | {held.root for held in self.leases()}
         others -= {wait.root for wait in self.waiting_for(barrier.ref)}
-        return sorted(filter(Absent(barrier).has, others))
+        return sorted(filter(Absent(barrier, self.origins).has, others))
 
     def is_capped(self, wait: Wait) -> bool:
         """True if the cap of its namespace leaves too few permits for a wait."""
@@ -309,11 +323,10 @@ class WaitGraph:
         found: dict[str, set[str]] = defaultdict(set)
         known: list[Wait | Held] = [*self.waits(), *self.leases()]
         for each in known:
-            jobs = (
-                workloads_of(each.actor)[:2] if workload_of(each.actor) != each.actor else []
-            )  # also without an index
-            own = {each.holder, each.root, each.actor, _without_suffix(each.holder), *jobs}
-            own |= {name for pod in _sharing(each) for name in (pod, *workloads_of(pod)[:2])}
+            own = {each.holder, each.root, each.actor, _without_suffix(each.holder), *_sharing(each)}
+            for pod in (each.actor, *_sharing(each)):
+                if self.origins.of(pod).kind != "Pod":
+                    own.update(self.origins.names(pod))
             for name in own - {""}:
                 found[name].add(each.holder)
         return found
@@ -346,15 +359,17 @@ class WaitGraph:
     def parts_of(self, name: str) -> list[Part]:
         """Return the parts that a name has, one for each object. A pod has those that its Job has yet to do."""
         found: dict[ObjectRef, Part] = {}
+        origin = self.origins.of(name)
         for part in self.parts():
-            if part.names & ({name} if part.has_arrived else {name, workload_of(name)}):
+            names = {name} if part.has_arrived else {name, origin.work, *origin.arrivals}
+            if names & self._names_of(part.ref, part.who):
                 found.setdefault(part.ref, part)
         return list(found.values())
 
     def waits_of_outstanding(self, status: Status) -> list[Wait]:
         """Return the waits of the known participants for which a barrier or a wait group waits."""
-        members = {text for each in outstanding(status) for text in (each.id, each.name)}
-        return [wait for wait in self.waits() if not members.isdisjoint(aliases(wait.holder, wait.actor))]
+        members = counted_as(status.ref, outstanding(status))
+        return [wait for wait in self.waits() if members & self.origins.aliases(wait.holder, wait.actor)]
 
     def refs(self) -> list[ObjectRef]:
         """Return all objects: existing ones, and absent ones that are waited for."""
@@ -364,15 +379,16 @@ class WaitGraph:
 class Absent:
     """Tells which holders and pods may be the arrivals that a barrier still misses."""
 
-    def __init__(self, status: BarrierStatus) -> None:
-        self._arrived = {text for each in status.arrivals for text in (each.id, each.name)}
-        known = {text for each in status.missing for text in (each.id, each.name)}
+    def __init__(self, status: BarrierStatus, origins: Origins) -> None:
+        self._origins = origins
+        self._arrived = counted_as(status.ref, status.arrivals)
+        known = counted_as(status.ref, status.missing)
         # Others may be missing, too, unless all that are missing are known.
         self._missing = known if len(status.missing) >= status.remaining else set[str]()
 
     def has(self, *names: str) -> bool:
         """Return whether an actor with these names may be missing. Guests arrive in their own namespaces."""
-        known = aliases(*names)
+        known = self._origins.aliases(*names)
         if any(split_guest(name)[0] for name in names) and known.isdisjoint(self._missing):
             return False
         return known.isdisjoint(self._arrived) and not (self._missing and known.isdisjoint(self._missing))
@@ -391,10 +407,9 @@ def _without_suffix(holder: str) -> str:
     return _from(guest, name.rpartition("/")[0])
 
 
-def aliases(*names: str) -> set[str]:
-    """Return the names under which an actor may be counted: its own, those of its pod, and that of the pod's Job."""
-    pods = {(guest, name.partition("/")[0]) for guest, name in map(split_guest, names)}
-    return {*names, *(_from(guest, name) for guest, pod in pods for name in (pod, pod.rpartition("-")[0]))} - {""}
+def counted_as(ref: ObjectRef, participants: Iterable[Named]) -> set[str]:
+    """Return the names of an object's participants, as `Origins.aliases` has them."""
+    return {name for who in participants for name in (who.id, who.shown, arrival_at(ref.id, who.id))}
 
 
 def failures(status: Status | None) -> Sequence[Failure]:

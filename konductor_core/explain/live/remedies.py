@@ -11,8 +11,8 @@ from konductor_core.explain.live.graph import Wait, unmet
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
+from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import deployment_of, workloads_of
 from konductor_core.values.names import join_key
 
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield from _of_deadlock(graph, first)
         case "failed":
             yield Remedy(f"see why {first.name} has failed", first.failure.logs_command(namespace), "logs")
-            yield _rerun(first)
+            yield _rerun(graph, first)
         case "node":
             yield Remedy("see why it is not ready", _line("kubectl", "describe", "node", first.node), "inspect")
             yield Remedy("bring the node back; if that is not possible, switch it off")
@@ -88,7 +88,7 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
                 yield Remedy("end the pod, which frees its permits", _kubectl(namespace, "delete", "pod", root.name))
             yield Remedy("create what the pod lacks, or correct its template and replace its Job")
         case "held":
-            yield from _of_holders(sorted(evidence[1:], key=lambda held: held.lease.since_ms), "if it hangs, ")
+            yield from _of_holders(graph, sorted(evidence[1:], key=lambda held: held.lease.since_ms), "if it hangs, ")
             capped = [node for node in behind if isinstance(node, Wait) and graph.is_capped(node)]
             yield from _raising(graph, capped[:1])
         case "running":
@@ -99,10 +99,10 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield from _of_object(graph, first.ref)
 
 
-def recovery(failed: Sequence[FailedWork], statuses: Iterable[Status]) -> list[Remedy]:
+def recovery(graph: WaitGraph, failed: Sequence[FailedWork], statuses: Iterable[Status]) -> list[Remedy]:
     """Return the step that follows the repair of a cause, if Jobs or objects have failed because of it."""
     if failed:
-        return [_rerun(failed[0])]
+        return [_rerun(graph, failed[0])]
     refs = [status.ref for status in statuses if status.phase == "Failed"]
     return [Remedy(f"once the cause is fixed, let {ref.id} wait again", _reopen_command(ref)) for ref in refs[:2]]
 
@@ -111,11 +111,12 @@ def _reopen_command(ref: ObjectRef) -> str:
     return _koncli(ref, "reset" if ref.kind == Kind.GATE else "reopen")
 
 
-def _rerun(work: FailedWork) -> Remedy:
-    ref, job = work.ref, work.failure.job if work.failure else workloads_of(work.name)[0]
+def _rerun(graph: WaitGraph, work: FailedWork) -> Remedy:
+    ref, origin = work.ref, graph.origins.of(work.name)
+    job = work.failure.job if work.failure else origin.name
     if work.failure and work.failure.is_superseded:
         return Remedy("end the Jobs that still wait for it: a newer run has taken over")
-    if not job or (job == work.name and not work.failure):
+    if not job or (origin.kind != "Job" and not work.failure):
         reopen = _reopen_command(ref) if not work.failure else ""
         return Remedy(f"once the cause is fixed, start {work.name} again; it has no Job", reopen)
     is_run = work.failure and work.failure.cron_job and ref.key and not ref.key.startswith("-")
@@ -135,13 +136,13 @@ def _of_deadlock(graph: WaitGraph, deadlock: Deadlock) -> Iterator[Remedy]:
         yield from _of_quota(graph.namespace, steps[0].blocker)
         return
     if leases := [step.held for step in steps if step.held]:
-        yield from _of_holders(leases, "")
+        yield from _of_holders(graph, leases, "")
     else:
         yield Remedy("change the order of these waits; koncli check finds such cycles in manifests")
     yield from _raising(graph, [step.wait for step in steps if step.how in {"holds", "ahead"}])
 
 
-def _of_holders(leases: Sequence[Held], when: str) -> Iterator[Remedy]:
+def _of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[Remedy]:
     """Yield the ways to end a lease: by ending the first holder, or else behind the back of one."""
     held = leases[0]
     namespace, pods = held.lease.namespace or held.ref.namespace, [user.pod for user in held.lease.users if user.pod]
@@ -153,8 +154,9 @@ def _of_holders(leases: Sequence[Held], when: str) -> Iterator[Remedy]:
         command = _kubectl(namespace, "delete", "job", held.end.ref.name)
         yield Remedy(f"{when}end the Job, which ends its hold", command, risk="its unfinished work is lost")
     elif pods:
-        deployment = deployment_of(pods[0])
-        again = f", and deployment/{deployment} starts a pod that asks again" if deployment else ""
+        origin = graph.origins.of(holder_in(graph.namespace, namespace, pods[0]))
+        deployment = split_guest(origin.name)[1]
+        again = f", and deployment/{deployment} starts a pod that asks again" if origin.kind == "Deployment" else ""
         command = _kubectl(namespace, "delete", "pod", *dict.fromkeys(pods[:10]))
         yield Remedy(f"{when}end {held.holder}", command, risk=f"its unfinished work is lost{again}")
     else:

@@ -12,7 +12,6 @@ from konductor_core.explain.past.runs import end_of, of_jobs
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import workload_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -83,7 +82,7 @@ class _Search:
 
     def _last(self) -> Activity:
         """Return what ended last. Of a run that has not ended, return the longest wait, else the longest lease."""
-        jobs = of_jobs(self._run.activities)
+        jobs = of_jobs(self._run.activities, self._graph.origins)
         if self._run.end_ms is None:
             return min(
                 (each for each in jobs if end_of(each) is None), key=lambda each: (each.kind != "waited", each.start_ms)
@@ -112,7 +111,7 @@ class _Search:
         status = self._graph.statuses.get(wait.ref)
         blocking = {each.actor for each in active if each.kind == "held" and each.ref == wait.ref}
         if isinstance(status, BarrierStatus):
-            absent, here = Absent(status), {each.actor for each in active if each.ref == wait.ref}
+            absent, here = Absent(status, self._graph.origins), {each.actor for each in active if each.ref == wait.ref}
             # What waits for the next objects of a pipeline will not arrive at this one.
             later = {each.actor for each in active if each.kind == "waited" and each.ref in self._refs}
             blocking = {each.actor for each in active if absent.has(each.actor)} - here - later
@@ -124,12 +123,12 @@ class _Search:
         status, at_ms = self._graph.statuses.get(wait.ref), self._until(wait.end_ms)
         if not isinstance(status, GateStatus):
             return ""
-        refs = {each.ref for each in status.checks}
+        refs, origin_of = {each.ref for each in status.checks}, self._graph.origins.of
         names = {ref.name for ref in refs if ref.kind not in set(Kind)}
         found = [
             each
             for each in self._all
             if self._until(end_of(each)) <= at_ms
-            and ((each.ref in refs and each.kind != "waited") or names & {each.actor, workload_of(each.actor)})
+            and ((each.ref in refs and each.kind != "waited") or names & {each.actor, origin_of(each.actor).name})
         ]
         return max(found, key=lambda each: self._until(end_of(each))).actor if found else ""

@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
-from konductor_core.values.legacy import workload_of, workloads_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -21,6 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.models import Event
     from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.origins import Origins
 
 __all__ = ["BY_JOB", "History", "history"]
 
@@ -45,16 +45,17 @@ class History:
     arriving: tuple[tuple[int, int], ...]
     actors: Mapping[str, str]
     now_ms: int
+    origins: Origins
     expected: tuple[tuple[str, str], ...] = ()
 
     def names(self) -> set[str]:
         """Return all names that have activities: pods, holders, arrivals, and the workloads of pods."""
         pods = set(self.actors.values())
-        return {*self.actors, *pods, *(name for pod in pods for name in workloads_of(pod))}
+        return {*self.actors, *pods, *(name for pod in pods for name in self.origins.names(pod))}
 
     def of(self, name: str) -> list[Activity]:
         """Return the activities under such a name."""
-        pods = {pod for pod in self.actors.values() if pod == name or name in workloads_of(pod)}
+        pods = {pod for pod in self.actors.values() if pod == name or name in self.origins.names(pod)}
         pods.add(self.actors.get(name, name))
         return [each for each in self.activities if each.actor in pods]
 
@@ -73,6 +74,7 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
         arriving,
         {name: each.actor for name, each in found},
         graph.now_ms,
+        graph.origins,
         tuple((each.who.shown, each.ref.key) for each in graph.parts() if each.ref.key and not each.has_arrived),
     )
 
@@ -98,7 +100,7 @@ class _Actors:
         self._known = began.keys()
         self._jobs: dict[str, list[tuple[int, str]]] = defaultdict(list)
         for actor, start_ms in sorted(began.items(), key=lambda item: item[1]):
-            self._jobs[workload_of(actor)].append((start_ms, actor))
+            self._jobs[graph.origins.of(actor).work].append((start_ms, actor))
 
     def _pod(self, holder: str) -> str:
         if pod := self._pods.get(holder):

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.explain.past.history import BY_JOB
 from konductor_core.values.durations import MINUTE, date_time
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import deployment_of, workload_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from konductor_core.explain.past.activities import Activity
     from konductor_core.explain.past.history import History
+    from konductor_core.values.origins import Origins
 
 __all__ = ["PAUSE", "Run", "end_of", "of_jobs", "runs"]
 
@@ -60,8 +60,8 @@ def runs(past: History) -> list[Run]:
             keyed[key].append(each)
         if not keys:
             rest.append(each)
-    found = [_run(key, members) for key, members in keyed.items()]
-    found += [_run("", members) for members in _sessions(rest, past)]
+    found = [_run(key, members, past.origins) for key, members in keyed.items()]
+    found += [_run("", members, past.origins) for members in _sessions(rest, past)]
     return sorted(found, key=lambda run: (run.start_ms, run.name), reverse=True)
 
 
@@ -70,17 +70,17 @@ def end_of(each: Activity) -> int | None:
     return each.start_ms if each.kind == "started" else each.end_ms
 
 
-def of_jobs(found: Sequence[Activity]) -> Sequence[Activity]:
+def of_jobs(found: Sequence[Activity], origins: Origins) -> Sequence[Activity]:
     """Return activities without the locks of Deployments, which hold and wait all the time, and end no run."""
-    return [each for each in found if Kind(each.ref.kind).opens or not deployment_of(each.actor)] or found
+    return [each for each in found if Kind(each.ref.kind).opens or origins.of(each.actor).kind != "Deployment"] or found
 
 
 def _key_of(each: Activity) -> str:
     return each.ref.key if Kind(each.ref.kind).opens else ""
 
 
-def _run(key: str, members: Sequence[Activity]) -> Run:
-    jobs = of_jobs(members)
+def _run(key: str, members: Sequence[Activity], origins: Origins) -> Run:
+    jobs = of_jobs(members, origins)
     start_ms, ends = jobs[0].start_ms, [end_of(each) for each in jobs]
     actors = defaultdict(list)
     for each in members:
@@ -101,18 +101,19 @@ class _Homes:
 
     def __init__(self, past: History) -> None:
         waits, arrivals = defaultdict[str, list[tuple[int, str]]](list), defaultdict[str, list[tuple[int, str]]](list)
+        self._origins = past.origins
         self._of_jobs = defaultdict[str, list[tuple[int, str]]](list)
         for each in past.activities:
             if key := _key_of(each):
                 (arrivals if each.kind in BY_JOB else waits)[each.actor].append((each.start_ms, key))
-                self._of_jobs[workload_of(each.actor)].append((each.start_ms, key))
+                self._of_jobs[self._origins.of(each.actor).work].append((each.start_ms, key))
         for name, key in past.expected:
-            self._of_jobs[workload_of(name)].append((past.now_ms, key))
+            self._of_jobs[self._origins.of(name).work].append((past.now_ms, key))
         self._known = {**waits, **arrivals}
 
     def key_of(self, each: Activity) -> str:
         """Return the key of the run to which an activity belongs because of its actor, or nothing."""
-        known = self._known.get(each.actor) or self._of_jobs.get(workload_of(each.actor))
+        known = self._known.get(each.actor) or self._of_jobs.get(self._origins.of(each.actor).work)
         if not known:
             return ""
         after = bisect_left(known, (each.start_ms, ""))
@@ -121,7 +122,7 @@ class _Homes:
 
 def _sessions(found: Sequence[Activity], past: History) -> list[list[Activity]]:
     """Split activities at pauses and resets. Those of Deployments belong to each run in which they take place."""
-    jobs = of_jobs(found)
+    jobs = of_jobs(found, past.origins)
     spans: list[tuple[int, int, Activity | None]] = [(each.start_ms, _until(each, past), each) for each in jobs]
     # While some have arrived, the others are on their way.
     spans += [(start_ms, end_ms, None) for start_ms, end_ms in past.arriving]

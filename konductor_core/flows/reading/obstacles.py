@@ -62,4 +62,5 @@ def parse(stored: str) -> tuple[Obstacle, ...]:
 
 def printable(text: object) -> str:
     """Return text that any pod may have written as one short line."""
-    return "".join(each if each.isprintable() else " " for each in str(text)[:LONGEST_TEXT])
+    line = str(text)[:LONGEST_TEXT]
+    return line if line.isprintable() else "".join(char if char.isprintable() else " " for char in line)

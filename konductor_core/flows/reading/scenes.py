@@ -11,6 +11,7 @@ from konductor_core.flows.maintenance.guests import hosts
 from konductor_core.flows.maintenance.pod_notes import unknown_among
 from konductor_core.flows.protocol.objects import events, list_objects
 from konductor_core.flows.protocol.steps import Call, Flow
+from konductor_core.flows.reading import origins
 from konductor_core.flows.reading.obstacles import Obstacle, parse
 from konductor_core.flows.reading.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
 from konductor_core.gates.evaluate import references
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from konductor_core.models import Listener, Status, Waiter
+    from konductor_core.values.origins import Origin
 
 __all__ = [
     "OBJECTS_READ",
@@ -32,9 +34,9 @@ __all__ = [
     "named_object",
     "read_awaited",
     "read_failed_waits",
-    "read_hosts",
     "read_object",
     "read_scene",
+    "read_surroundings",
     "read_with_hosts",
 ]
 
@@ -86,6 +88,7 @@ class NamespaceSnapshot:
     failed_waits: dict[str, ObjectRef] = field(default_factory=dict)
     hosts: tuple[NamespaceSnapshot, ...] = ()
     unknown_pods: frozenset[str] = frozenset()
+    origins: dict[str, Origin] = field(default_factory=dict)
 
 
 def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[NamespaceSnapshot]:
@@ -110,7 +113,8 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Namespace
     awaited = yield from read_awaited(namespace)
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
-    return NamespaceSnapshot(namespace, tuple(statuses), awaited, unread, failed_waits, unknown_pods=unknown)
+    pods = yield from origins.read(namespace)
+    return NamespaceSnapshot(namespace, tuple(statuses), awaited, unread, failed_waits, (), unknown, pods)
 
 
 def _keys_behind_gates(statuses: list[Status]) -> list[ObjectRef]:
@@ -144,6 +148,13 @@ def read_with_hosts(namespace: str, what: str = "") -> Flow[NamespaceSnapshot]:
     """Read a namespace and its hosts. `what` may name an object that comes first. Raises `Unavailable`."""
     scene = yield from read_scene(namespace, named_object(what, namespace))
     return replace(scene, hosts=tuple((yield from read_hosts(namespace, what))))
+
+
+def read_surroundings(namespace: str) -> Flow[NamespaceSnapshot]:
+    """Read what no object's status has, for those who follow the objects themselves. Raises `Unavailable`."""
+    shared = tuple((yield from read_hosts(namespace)))
+    pods = yield from origins.read(namespace)
+    return NamespaceSnapshot(namespace, (), (yield from read_awaited(namespace)), hosts=shared, origins=pods)
 
 
 def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
