@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 from urllib.parse import urlencode
 
 from markupsafe import Markup, escape
@@ -18,9 +18,6 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
 __all__ = ["Linker", "holder_url", "moment", "url"]
-
-_WORD: Final = re.compile(r"[^\s,;()]+")
-_TAIL: Final = re.compile(r"(?:'s|[.:])$")
 
 
 def url(namespace: str, name: str = "") -> str:
@@ -62,19 +59,14 @@ class Linker:
         self._names = names
         self._objects = objects
 
-    def linked(self, text: str, *certain: str) -> Markup:
-        """Return a sentence as HTML, in which each name is a link. Only those of `certain` may have spaces."""
-        pattern = _WORD
-        if spaced := [name for name in certain if name in self._names and not _WORD.fullmatch(name)]:
-            pattern = re.compile("|".join([*map(re.escape, spaced), _WORD.pattern]))
-        parts, end = [], 0
-        for match in pattern.finditer(text):
-            word = match[0]
-            name = word if word in self._names else _TAIL.sub("", word)
-            if name in self._names:
-                parts += [escape(text[end : match.start()]), self.link(name)]
-                end = match.start() + len(name)
-        return Markup("").join([*parts, escape(text[end:])])
+    def linked(self, text: str, *fields: str) -> Markup:
+        """Return a sentence as HTML, with one link for each name that it was made from. `fields` are in its order."""
+        html = Markup("")
+        for name in fields:
+            if name and name in self._names and (match := re.search(rf"(?<!\S){re.escape(name)}(?![-\w/])", text)):
+                html += escape(text[: match.start()]) + self.link(name)
+                text = text[match.end() :]
+        return html + escape(text)
 
     def link(self, name: str) -> Markup:
         """Return the link to an object, a pod or a holder."""

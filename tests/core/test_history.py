@@ -61,7 +61,7 @@ def bars(found: History) -> list[tuple[str, str, float, float | None, str]]:
 
 
 def sentences(run: Run, found: tuple[History, WaitGraph]) -> list[str]:
-    return [link.text for link in critical_path(run, *found)]
+    return [f"{link.activity.actor} {link.text}" for link in critical_path(run, *found)]
 
 
 # ------------------------------------------------------------------------- activities

@@ -27,4 +27,4 @@ def remember(k: Konductor) -> State:
 def decided(k: Konductor, run: str = "") -> list[str]:
     """Return the sentences on what decided the end of a run, by default the newest, with Jobs in place of pods."""
     chain = timeline.view(remember(k), {"run": run})["chain"]
-    return [re.sub(r"-[a-z0-9]{5}\b", "", link.text) for link in chain]
+    return [re.sub(r"-[a-z0-9]{5}\b", "", f"{link.activity.actor} {link.text}") for link in chain]

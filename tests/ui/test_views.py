@@ -60,10 +60,11 @@ def test_an_address_survives_what_browsers_do_to_paths(name: str, address: str) 
     assert url("etl", name) == address
 
 
-def test_names_in_sentences_are_links_and_other_words_are_not() -> None:
-    linked = Linker("etl", {"mutex/orders", "report-a", "report b"}, {"mutex/orders"}).linked
-    text = linked("report b waits for mutex/orders, which report-a's pod holds: mutex/orders.x", "report b")
-    assert re.findall(r">([^<]*)</a>", text) == ["report b", "mutex/orders", "report-a"]
+def test_the_fields_of_a_sentence_are_links_and_its_words_are_not() -> None:
+    linked = Linker("etl", {"mutex/orders", "use", "report b"}, {"mutex/orders"}).linked
+    text = linked("report b waits for mutex/orders: it is in use", "report b", "mutex/orders")
+    assert re.findall(r">([^<]*)</a>", text) == ["report b", "mutex/orders"]
+    assert linked("use waits: 1 of 1 in use", "use").endswith("use</a> waits: 1 of 1 in use")
 
 
 @given(st.text(max_size=40), st.text(max_size=20))

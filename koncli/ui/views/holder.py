@@ -34,6 +34,6 @@ def view(state: State, name: str) -> dict[str, Any]:
         "name": name,
         "held": [(each, amount(each.ref.kind, each.lease.permits, each.lease.mode)) for each in held.values()],
         "waits": [(each, reason(graph, each)) for each in waits.values()],
-        "taking_part": [taking_part(each) for each in graph.parts_of(name)] if held or waits else (),
+        "taking_part": [(part, taking_part(part)) for part in graph.parts_of(name)] if held or waits else (),
         "past": [(each, deed(graph, each)) for each in reversed(past[-DEEDS_SHOWN:])],
     }

@@ -29,6 +29,7 @@ class Share(NamedTuple):
     whole: int
     text: str
     opens: bool = False
+    holder: str = ""
 
     @property
     def percent(self) -> float:
@@ -61,8 +62,9 @@ def share_of(status: Status) -> Share:
         case OnceStatus():
             is_done = status.phase == "Done"
             before = f"{counted(status.failures, 'run')} failed" if status.failures else "not run yet"
-            return Share(int(is_done), 1, f"by {status.executor}" if status.executor else before, opens=True)
+            text = f"by {status.executor}" if status.executor else before
+            return Share(int(is_done), 1, text, opens=True, holder=status.executor)
         case RWMutexStatus() if status.readers:
             return Share(1, 1, f"{status.readers} {'reader' if status.readers == 1 else 'readers'}")
     held = cast("PermitStatus", status).first
-    return Share(int(held is not None), 1, f"held by {held.holder}" if held else "free")
+    return Share(1, 1, f"held by {held.holder}", holder=held.holder) if held else Share(0, 1, "free")

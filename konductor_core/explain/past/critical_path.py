@@ -31,7 +31,7 @@ LEAST_SHARE: Final = 0.01
 
 @dataclass(frozen=True, slots=True)
 class PathStep:
-    """One activity of the chain, in a sentence. The next link is the reason for its end."""
+    """One activity of the chain, in a sentence without its actor. The next step is the reason for its end."""
 
     activity: Activity
     text: str
@@ -67,7 +67,7 @@ class _Search:
             seen.add(id(each))
             self._refs.add(each.ref)
             was_last = each.kind != "waited" and each.end_ms is not None
-            yield PathStep(each, f"{each.actor} {'was the last: it ' if was_last else ''}{deed(self._graph, each)}")
+            yield PathStep(each, f"{'was the last: it ' if was_last else ''}{deed(self._graph, each)}")
             each = self._before(each)
 
     def _before(self, each: Activity) -> Activity | None:
