@@ -126,6 +126,8 @@ class WouldBlock(Denied):
 
     code = "would-block"
     retry_after: float | None = None
+    retry_hint = ""
+    """The part of the hint that says when to try again, if that is known."""
 
     def to_dict(self) -> dict[str, str]:
         """Return the error as `koncli -o json` prints it on stderr, with its `retryAfter` as a duration."""

@@ -151,7 +151,7 @@ def _run(app: App, documents: Documents, options: Options, view: str) -> int:
         if app.out.mode in ("json", "yaml"):
             statuses = runner.objects.statuses.values() if runner.objects else ()
             app.out.show(lambda: document(outcome, runner.workload, statuses, runner.took), lambda: "", ())
-        runner.view.say(f"{outcome.text}; exit code {outcome.code}")
+        runner.view.say(f"{outcome.text}; exit code {outcome.code}", is_failure=outcome.is_failure)
         return outcome.code
 
     return asyncio.run(perform())

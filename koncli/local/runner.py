@@ -206,7 +206,7 @@ class Runner:
             if self.options.stay and self._outcome is None and left:
                 outcome = await self._stay(outcome, left)
             elif outcome.code != 0:
-                self.say(outcome.text)
+                self.view.say(outcome.text, is_failure=outcome.is_failure)
             if unfinished := workload.unfinished():
                 self.say(f"stopping {', '.join(unfinished)}")
             await workload.stop("the run is over")
@@ -245,7 +245,7 @@ class Runner:
         """Leave everything in `left` running until a signal, which does not change the outcome."""
         for text in outcome.details:
             self.view.write(text)
-        self.say(f"{outcome.text}; running until Ctrl-C: {', '.join(left)}")
+        self.view.say(f"{outcome.text}; running until Ctrl-C: {', '.join(left)}", is_failure=outcome.is_failure)
         await self._over.wait()
         return dataclasses.replace(outcome, details=()) if self._signals else self._outcome or UNREAD
 

@@ -174,21 +174,13 @@ def message(text: str) -> None:
 
 def print_error(error: KonductorError, *, as_json: bool) -> None:
     """Print one error on stderr, if stderr is open."""
-    if sys.stderr is None:
-        return
     if error.hint:
         error.hint = as_called(error.hint)
-    try:
-        if as_json:
-            text = to_json(error.to_dict(), stream=sys.stderr)
-        else:
-            text = f"error: {one_line(error.message)}"
-            if error.hint:
-                text += f"\nhint: {one_line(error.hint)}"
-        sys.stderr.write(text + "\n")
-        sys.stderr.flush()
-    except OSError:
-        pass
+    if as_json and sys.stderr is not None:
+        message(to_json(error.to_dict(), stream=sys.stderr))
+    else:
+        hint = f"\nhint: {one_line(error.hint)}" if error.hint else ""
+        message(f"error: {one_line(error.message)}{hint}")
 
 
 def remind_of_runs(ref: ObjectRef, open_ms: int) -> None:

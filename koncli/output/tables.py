@@ -10,6 +10,7 @@ from konductor_core.explain.live.caps import cap_of
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import about, rfc3339, to_text
 from konductor_core.values.identity import Kind
+from konductor_core.values.legacy import is_by_resource
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -193,7 +194,7 @@ def event_facts(ref: ObjectRef, event: Event) -> list[str]:
 
 def detail_of(event: Event) -> str:
     """Return the detail of an event for people, who do not know a custom resource by its uid."""
-    return "by its custom resource" if (event.detail or "").startswith("by cr/") else event.detail or ""
+    return "by its custom resource" if is_by_resource(event.detail) else event.detail or ""
 
 
 def _amount_of(ref: ObjectRef, event: Event) -> str:

@@ -46,15 +46,13 @@ def asking(app: App, refs: Sequence[ObjectRef], holder: str | None, progress: Wa
     try:
         yield {"holder": holder or app.holder, "on_progress": tell if by_process else progress}
     except (WouldBlock, WaitTimeout) as error:
-        from konductor_core.flows.acquisition.refusals import WAIT_HINT  # slow to import
-
-        hint = (error.hint or WAIT_HINT).replace(WAIT_HINT, "wait with --wait or --timeout")
-        remedies = [hint] if isinstance(error, WouldBlock) else []
+        remedies = []
+        if isinstance(error, WouldBlock):
+            error.hint = ", or ".join(filter(None, (error.retry_hint, "wait with --wait or --timeout")))
+            remedies.append(error.hint)
         if by_process and (standing := _present_holders(app, refs)):
             remedies += [f"hold for one command with {program}", "or name one holder with --holder"]
             error.hint = f"{standing}: {', '.join(remedies)}"
-        elif remedies:
-            error.hint = remedies[0]
         raise
 
 

@@ -17,10 +17,11 @@ if TYPE_CHECKING:
 
     from konductor_core.settings.config import Settings
 
-__all__ = ["PROVIDER_FAILED", "CredentialProvider", "Credentials", "fixed", "of_sentinels", "of_server", "provided"]
+__all__ = ["CredentialProvider", "Credentials", "NoCredentialsError", "fixed", "of_sentinels", "of_server", "provided"]
 
-PROVIDER_FAILED = "no credentials: "
-"""The beginning of an error that says why there are no credentials."""
+
+class NoCredentialsError(AuthenticationError):
+    """The provider has failed. The text says why."""
 
 
 class CredentialProvider(Protocol):
@@ -44,7 +45,7 @@ class _FromSettings:
         try:
             username, password = self._get()
         except KonductorError as error:
-            raise AuthenticationError(PROVIDER_FAILED + error.message) from None
+            raise NoCredentialsError(error.message) from None
         return (username, password or "") if username else (password,) if password else ()
 
     async def read_async(self) -> tuple[str, ...]:
@@ -83,7 +84,7 @@ Credentials: TypeAlias = _FromSettings | _Provided
 
 def _failed(error: Exception) -> AuthenticationError:
     reraise_interruption(error)
-    return AuthenticationError(f"{PROVIDER_FAILED}{type(error).__name__}: {error}")
+    return NoCredentialsError(f"{type(error).__name__}: {error}")
 
 
 def provided(provider: CredentialProvider) -> Credentials:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from redis import exceptions
 from redis.exceptions import AuthenticationError, InvalidResponse, MovedError, NoPermissionError, RedisError
 
-from konductor_core.drivers.credentials import PROVIDER_FAILED
+from konductor_core.drivers.credentials import NoCredentialsError
 from konductor_core.errors import Denied, InvalidInput, KeyNeeded, KonductorError, NotShared, Unavailable, Unreadable
 from konductor_core.storage.library import NAME
 from konductor_core.values.guests import SHARED_WITH, USER_PREFIX
@@ -327,8 +327,8 @@ def _known(error: Exception, text: str, url: RedisUrl) -> _Kind | None:
         )
     if isinstance(error, InvalidResponse) and _TLS_ALERT in text:
         return _Kind("speaks TLS on this port", "use rediss:// instead of redis://")
-    if text.startswith(PROVIDER_FAILED):
-        return _Kind(f"cannot be asked for anything: {text.removeprefix(PROVIDER_FAILED)}")
+    if isinstance(error, NoCredentialsError):
+        return _Kind(f"cannot be asked for anything: {text}")
     if isinstance(error, NoMasterError):
         return _no_master(error.problems, url)
     return next((kind for part, kind in _BY_TEXT if part in text), None) or _BY_CODE.get(code)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.gates.facts import Fact
 from konductor_core.models import Check
 from konductor_core.values.identity import GROUP, ObjectRef
+from konductor_core.values.legacy import ABSENT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -86,7 +87,7 @@ def is_news(status: GateStatus, verdict: Verdict) -> bool:
 
 def _check(condition: Condition, reference: ObjectRef, fact: Fact | None, home: str) -> tuple[Check, bool]:
     """Return the state of a condition, and whether it can no longer be met."""
-    met, hopeless, message = False, False, "does not exist"
+    met, hopeless, message = False, False, ABSENT
     if fact is not None:
         if condition.value is None:
             met, hopeless = condition.wanted in fact.states, condition.wanted in fact.never

@@ -59,3 +59,31 @@ def workloads_of(pod: str) -> list[str]:
     while (parts := names[-1].rpartition("-"))[0] and parts[2].isdecimal():
         names.append(parts[0])
     return names
+
+
+# A stored condition of a gate and a stored obstacle cannot gain a field: earlier releases would refuse them.
+
+ABSENT: Final = "does not exist"
+"""The `observed_state` of a condition whose object is missing."""
+UNREADY: Final = "its node is not ready: "
+"""The beginning of the obstacle of a pod on such a node. The name of the node follows."""
+
+
+def observed_state(message: str) -> str:
+    """Return the state in the stored message of a gate's condition: `Failed` for `Failed, 0/1 completions`."""
+    return message.partition(", ")[0]
+
+
+def unready_node(obstacle: str) -> str:
+    """Return the node in the stored text of an obstacle, if that node is the obstacle."""
+    return obstacle.removeprefix(UNREADY) if obstacle.startswith(UNREADY) else ""
+
+
+def blames(reason: str | None, participant: str) -> bool:
+    """Tell if the stored reason of a failed barrier or wait group names the failure of this participant."""
+    return f"{participant} has failed" in (reason or "")
+
+
+def is_by_resource(detail: str | None) -> bool:
+    """Tell if the stored detail of an event names a custom resource as the actor."""
+    return (detail or "").startswith("by cr/")

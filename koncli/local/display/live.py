@@ -91,9 +91,9 @@ class LiveView(LinesView):
         # Unchanged, because rich would parse each line, which is slow with much output.
         self.guard(lambda: self._console.print(_Raw(block), soft_wrap=True, end=""))
 
-    def say(self, text: str) -> None:
+    def say(self, text: str, *, is_failure: bool = False) -> None:
         """Print one line of the runner."""
-        self._print(Text(f"-- {text}", style="bold red" if text.startswith("FAILED") else "bold"))
+        self._print(Text(f"-- {text}", style="bold red" if is_failure else "bold"))
 
     def write(self, text: str) -> None:
         """Print a line as it is."""

@@ -144,7 +144,7 @@ class LinesView:
         """Print lines of a container."""
         self.write("\n".join(f"[{pod} {container}] {text}" for text in texts))
 
-    def say(self, text: str) -> None:
+    def say(self, text: str, *, is_failure: bool = False) -> None:  # noqa: ARG002 - lines have no colour
         """Print one line of the runner."""
         self.write(f"-- {text}")
 
@@ -201,6 +201,7 @@ class Outcome:
     code: int
     text: str
     details: tuple[str, ...] = ()
+    is_failure: bool = False
 
 
 UNREAD = Outcome(1, "the output is no longer read")
@@ -220,10 +221,10 @@ def failed(failure: Failure) -> Outcome:
     text = f"FAILED {failure.what}: {failure.reason}"
     run = failure.pod.failure() if failure.pod is not None else None
     if failure.pod is None or run is None:
-        return Outcome(1, text)
+        return Outcome(1, text, is_failure=True)
     where = f"pod {failure.pod.label}, container {run.container.name}"
     last = (f"the last lines of {where}:", *(f"    {line}" for line in run.tail)) if run.tail else ()
-    return Outcome(1, f"{text}: {where}: {run.exit}", last)
+    return Outcome(1, f"{text}: {where}: {run.exit}", last, is_failure=True)
 
 
 def timed_out(timeout_ms: int, unfinished: list[str]) -> Outcome:

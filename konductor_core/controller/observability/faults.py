@@ -37,7 +37,7 @@ class Faults:
     def __init__(self, notices: Notices, metrics: Metrics) -> None:
         self._notices = notices
         self._metrics = metrics
-        self._reported: dict[str, str] = {}
+        self._reported: dict[tuple[str, str], str] = {}
 
     @asynccontextmanager
     async def contained(self, namespace: str, purpose: str) -> AsyncIterator[None]:
@@ -51,15 +51,15 @@ class Faults:
             raise
         except Exception as error:  # noqa: BLE001 - of any kind, since users write what is read here
             self._metrics.namespace_failures.labels(namespace).inc()
-            await self._report(namespace, f"{purpose}: {describe(error)}", error)
+            await self._report(namespace, purpose, error)
         else:
-            self._reported.pop(f"{namespace} {purpose}", None)
+            self._reported.pop((namespace, purpose), None)
 
-    async def _report(self, namespace: str, message: str, error: Exception) -> None:
-        purpose = f"{namespace} {message.partition(':')[0]}"
-        if self._reported.get(purpose) == message:
+    async def _report(self, namespace: str, purpose: str, error: Exception) -> None:
+        message = f"{purpose}: {describe(error)}"
+        if self._reported.get((namespace, purpose)) == message:
             return
-        self._reported[purpose] = message
+        self._reported[namespace, purpose] = message
         log.debug("%s: %s", namespace, message, exc_info=error)
         await self._notices.tell(ObjectRef("Secret", namespace, CONNECTION_SECRET), "", "Unreadable", message)
 

@@ -176,7 +176,7 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
             return ("" if first.is_quota else "Pod ") + sentences.hindered(first._replace(who=root.name))
         case FailedWork():
             return sentences.failed([work.failure for work in evidence])
-    ref, state = first.ref, sentences.standing(graph, first.ref)
+    ref = first.ref
     if root.type == "running":
         return f"{sentences.named(others)} {'have' if others[1:] else 'has'} not finished, so {ref.id} is not open yet"
     if root.type == "held":
@@ -186,7 +186,6 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
         held = f"have held {ref.id} for up to" if names[1:] else f"has held {ref.id} for"
         return f"{sentences.named(names)} {held} {age}{cap}"
     if root.type == "unknown" and ref in graph.statuses:  # the deadline has a line of its own
-        state = state.partition("; it fails in ")[0] + sentences.lacking(graph.statuses[ref])
-    if root.name == ref.parent.id:  # a pause of all keys
-        ref = ref.parent
-    return f"{ref.id}{state.removeprefix('it')}" if state.startswith("it ") else f"{ref.id}: {state}"
+        return sentences.headline(graph, ref, ref.id, with_deadline=False) + sentences.lacking(graph.statuses[ref])
+    is_of_all_keys = root.name == ref.parent.id  # as a pause may be
+    return sentences.headline(graph, ref, root.name if is_of_all_keys else ref.id, with_deadline=True)

@@ -9,7 +9,7 @@ from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.deadlock import find_deadlocks
 from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused, resumes_by_itself
 from konductor_core.explain.live.sentences import by_namespace, deadlocked, elsewhere, named, standing
-from konductor_core.models.base import Model, count, flag, items, moment, text
+from konductor_core.models.base import Model, count, flag, internal, items, moment, text
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import NamespaceUse, PermitStatus
 from konductor_core.values.durations import about, rfc3339
@@ -38,6 +38,8 @@ class Stuck(Model):
         default=(), metadata=items("Use and waits by namespace.", NamespaceUse, sparse=True)
     )
     text: str = field(metadata=text("The reason in a sentence."))
+    guests: frozenset[str] = field(default=frozenset(), metadata=internal())
+    """The guests that are part of a deadlock."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,7 +92,7 @@ def _concerning(host: WaitGraph, guest: str) -> Iterator[Stuck]:
         if wait.namespace == guest:
             waiting.setdefault(wait.ref.id, []).append(wait.pod or wait.holder)
     for each in _stuck(host):
-        if (pods := waiting.get(each.object)) is not None or (each.deadlock and f"@{guest}/" in each.text):
+        if (pods := waiting.get(each.object)) is not None or guest in each.guests:
             who = f"; waiting from {guest}: {named(pods)}" if pods else ""
             yield replace(each, namespace=host.namespace, text=elsewhere(host.namespace, each.text + who))
 
@@ -109,6 +111,7 @@ def _stuck(graph: WaitGraph) -> list[Stuck]:
                 waiting=len(waits),
                 since_ms=min(wait.since_ms for wait in waits),
                 text=deadlocked(deadlock),
+                guests=frozenset(wait.namespace for wait in waits),
             )
         )
     others = [ref for ref in graph.awaited if not inside.issuperset(graph.waiting_for(ref))]

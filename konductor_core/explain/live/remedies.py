@@ -13,6 +13,7 @@ from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.identity import Kind
+from konductor_core.values.legacy import ABSENT, observed_state
 from konductor_core.values.names import join_key
 
 if TYPE_CHECKING:
@@ -209,11 +210,11 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
 
 def _of_gate(gate: GateStatus) -> Iterator[Remedy]:
     conditions = [] if gate.override else unmet(gate)
-    for condition in sorted(conditions, key=lambda each: not each.message.startswith("Failed"))[:1]:
-        target = condition.ref
-        if condition.message == "does not exist":
+    for condition in sorted(conditions, key=lambda check: observed_state(check.message) != "Failed")[:1]:
+        target, state = condition.ref, observed_state(condition.message)
+        if state == ABSENT:
             yield Remedy(f"create {target.id}, or correct its name in the gate")
-        elif target.kind == "Job" and condition.message.startswith("Failed"):
+        elif target.kind == "Job" and state == "Failed":
             yield Remedy(f"see why {target.id} has failed", _kubectl(target.namespace, "logs", target.id), "logs")
             command = _line("koncli", "rerun", target.id, "-n", target.namespace)
             yield Remedy(f"once the cause is fixed, run {target.id} again, and what failed because of it", command)

@@ -15,6 +15,7 @@ from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
+from konductor_core.values.legacy import blames
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -32,6 +33,7 @@ __all__ = [
     "deadlocked",
     "elsewhere",
     "failed",
+    "headline",
     "hindered",
     "holding",
     "lacking",
@@ -244,36 +246,78 @@ def taking_part(part: Part) -> str:
 
 
 def standing(graph: WaitGraph, ref: ObjectRef) -> str:
-    """Describe the state of an object."""
+    """Describe the state of an object that the sentence has named: `it is locked`, `1 of 2 have arrived`."""
     status = graph.statuses.get(ref)
-    match status:
-        case None:
-            return "nothing is known to use this key" if graph.is_unused_key(ref) else "it does not exist yet"
-        case BarrierStatus():
-            return _barrier(status) + _failed(status)
-        case WaitGroupStatus():
-            return _waitgroup(status) + _failed(status)
+    predicate = _predicate(graph, ref)
+    return (f"it {predicate}" if predicate else _progress(status, with_deadline=True)) + _failed(status)
+
+
+def headline(graph: WaitGraph, ref: ObjectRef, subject: str, *, with_deadline: bool) -> str:
+    """Describe the state of an object under a name: `mutex/m is locked`, `barrier/b: 1 of 2 have arrived`."""
+    status = graph.statuses.get(ref)
+    if predicate := _predicate(graph, ref):
+        return f"{subject} {predicate}{_failed(status)}"
+    return f"{subject}: {_progress(status, with_deadline=with_deadline)}{_failed(status)}"
+
+
+def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911 - a table
+    """Return what an object is or has, without a subject; nothing if its `_progress` describes it."""
+    match status := graph.statuses.get(ref):
+        case None if not graph.is_unused_key(ref):
+            return "does not exist yet"
+        case BarrierStatus(phase="Failed") | WaitGroupStatus(phase="Failed") | GateStatus(phase="Failed"):
+            return f"has failed: {status.reason}"
+        case BarrierStatus(phase="Open"):
+            return f"is open: {status.arrived} of {status.spec.needed} needed have arrived"
+        case WaitGroupStatus(phase="Idle"):
+            return "is idle: no member was added yet"
+        case WaitGroupStatus(phase="Done"):
+            return f"is done: none of {counted(status.added, 'member')} is left"
+        case GateStatus(override="Closed"):
+            return "is closed manually"
+        case GateStatus(phase="Open"):
+            return "is open" + (", opened manually" if status.override else "")
+        case GateStatus(total=0):
+            return "has no conditions, so it can only be opened manually"
         case OnceStatus():
-            return _once(status)
+            return {"Done": f"is done, by {status.executor}", "Pending": "is not running"}.get(status.phase, "")
         case PermitStatus() if status.pause:
-            return f"it is {status.pause.describe(graph.now_ms)}"
+            return f"is {status.pause.describe(graph.now_ms)}"
         case SemaphoreStatus():
-            free = f"{status.in_use} of {counted(status.spec.permits, 'permit')} in use"
-            if status.spec.window_ms is not None:
-                free = _starts(status)
-            return "it is paused: it has no permits" if not status.spec.permits else free
+            return "" if status.spec.permits else "is paused: it has no permits"
         case PermitStatus():
-            return f"it is {_spaced(status.phase)}"
-        case _:
-            return _gate(cast("GateStatus", status))
+            return f"is {_spaced(status.phase)}"
+    return ""
 
 
-def _failed(status: BarrierStatus | WaitGroupStatus) -> str:
+def _progress(status: Status | None, *, with_deadline: bool) -> str:
+    end = ""
+    if with_deadline and isinstance(status, BarrierStatus | GateStatus) and status.deadline_ms is not None:
+        end = f"; it fails in {about(max(0, status.deadline_ms - status.now_ms))}"
+    match status:
+        case BarrierStatus():
+            return _barrier(status) + end
+        case GateStatus():
+            ignored = "; its conditions are not being evaluated: is the controller running?"
+            return f"{status.met} of {status.total} conditions met{end}{ignored if status.unattended else ''}"
+        case WaitGroupStatus():
+            return _waitgroup(status)
+        case OnceStatus():
+            return f"{status.executor} runs it"
+        case SemaphoreStatus():
+            in_use = f"{status.in_use} of {counted(status.spec.permits, 'permit')} in use"
+            return in_use if status.spec.window_ms is None else _starts(status)
+    return "nothing is known to use this key"
+
+
+def _failed(status: Status | None) -> str:
     """Return the clauses that name failed participants, unless the reason of the object's own failure does."""
-    if not status.failures:
+    if isinstance(status, OnceStatus) and status.failures and status.phase != "Done":
+        return f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
+    if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
         return ""
     first, *others = status.failures
-    text = "" if f"{first.shown} has failed" in (status.reason or "") else f"; {first.summary}"
+    text = "" if blames(status.reason, first.shown) else f"; {first.summary}"
     return text + (f"; also failed: {named([each.shown for each in others])}" if others else "")
 
 
@@ -282,56 +326,20 @@ def _spaced(phase: str) -> str:
 
 
 def _barrier(status: BarrierStatus) -> str:
-    needed = status.spec.needed
-    if status.phase == "Failed":
-        return f"it has failed: {status.reason}"
-    if status.phase == "Open":
-        return f"it is open: {status.arrived} of {needed} needed have arrived"
     is_known = len(status.missing) >= status.remaining  # then the names of the others do not help
     who = "" if is_known or not status.arrived else f" ({named([a.shown for a in status.arrivals], status.arrived)})"
     cycle = f" in cycle {status.cycle}" if status.cycle else ""
     missing = f"{status.remaining} {_are(status.remaining)} missing"
     if status.missing:
         missing += f": {named([each.shown for each in status.missing], max(status.remaining, len(status.missing)))}"
-    end = "" if status.deadline_ms is None else f"; it fails in {about(max(0, status.deadline_ms - status.now_ms))}"
-    return f"{status.arrived} of {needed} have arrived{cycle}{who}, {missing}{end}"
+    return f"{status.arrived} of {status.spec.needed} have arrived{cycle}{who}, {missing}"
 
 
 def _waitgroup(status: WaitGroupStatus) -> str:
-    if status.phase == "Failed":
-        return f"it has failed: {status.reason}"
-    if status.phase == "Idle":
-        return "it is idle: no member was added yet"
-    if status.phase == "Done":
-        return f"it is done: none of {counted(status.added, 'member')} is left"
     names = named([each.shown for each in status.members], status.members_total) if status.members_total else ""
     unnamed = f"{status.anonymous} without a name" if status.anonymous else ""
     who = " and ".join(filter(None, (names, unnamed)))
     return f"{status.counter} of {counted(status.added, 'member')} {_are(status.counter)} not done: {who}"
-
-
-def _once(status: OnceStatus) -> str:
-    before = ""
-    if status.failures:
-        before = f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
-    if status.phase == "Done":
-        return f"it is done, by {status.executor}"
-    runner = f"{status.executor} runs it" if status.phase == "Running" else "it is not running"
-    return runner + before
-
-
-def _gate(gate: GateStatus) -> str:
-    if gate.override == "Closed":
-        return "it is closed manually"
-    if gate.phase == "Open":
-        return "it is open" + (", opened manually" if gate.override else "")
-    if gate.phase == "Failed":
-        return f"it has failed: {gate.reason}"
-    if not gate.total:
-        return "it has no conditions, so it can only be opened manually"
-    left = "" if gate.deadline_ms is None else f"; it fails in {about(max(0, gate.deadline_ms - gate.now_ms))}"
-    ignored = "; its conditions are not being evaluated: is the controller running?" if gate.unattended else ""
-    return f"{gate.met} of {gate.total} conditions met{left}{ignored}"
 
 
 def deadlocked(deadlock: Deadlock, subject: str = "") -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from konductor_core.errors import (
     AlreadyDone,
@@ -25,9 +25,7 @@ from konductor_core.values.members import MEMBERS_LIMIT
 if TYPE_CHECKING:
     from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
 
-__all__ = ["WAIT_HINT", "refusal", "superseded"]
-
-WAIT_HINT: Final = "wait with a timeout above 0"
+__all__ = ["refusal", "superseded"]
 
 
 def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
@@ -63,12 +61,13 @@ def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
         return Denied(f"the request for {name} was cancelled")
     if reply.paused:
         held = f"{reply.paused}, {reply.waiting} waiting"
-    error = WouldBlock(f"{name} would block: {held}", hint=WAIT_HINT)
+    error = WouldBlock(f"{name} would block: {held}")
     if reply.retry_after_ms >= 0:
         error.retry_after = reply.retry_after_ms / 1000
-        error.hint = f"try again in {durations.about(reply.retry_after_ms)}, or {error.hint}"
+        error.retry_hint = f"try again in {durations.about(reply.retry_after_ms)}"
     elif reply.pause:
-        error.hint = f"try again after koncli {name.replace('/', ' resume ', 1)}, or {error.hint}"
+        error.retry_hint = f"try again after koncli {name.replace('/', ' resume ', 1)}"
+    error.hint = ", or ".join(filter(None, (error.retry_hint, "wait with a timeout above 0")))
     return error
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import WAITER_TTL
+from konductor_core.values.legacy import UNREADY, unready_node
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -16,8 +17,6 @@ __all__ = ["UNREADY", "Obstacle", "parse", "printable", "publish"]
 
 MOST: Final = 100
 LONGEST_TEXT: Final = 300
-UNREADY: Final = "its node is not ready: "
-"""The beginning of the text for a pod on such a node. The name of the node follows."""
 
 
 class Obstacle(NamedTuple):
@@ -39,7 +38,7 @@ class Obstacle(NamedTuple):
     @property
     def node(self) -> str:
         """The node that is not ready, if that is the obstacle."""
-        return self.text.removeprefix(UNREADY) if self.text.startswith(UNREADY) else ""
+        return unready_node(self.text)
 
 
 def publish(namespace: str, found: Sequence[Obstacle]) -> Flow[None]:
