@@ -162,7 +162,8 @@ class Workload:
 
     def _make_replica(self, name: str, spec: ReplicaSpec) -> Pod:
         numbered = {"statefulset.kubernetes.io/pod-name": name, "apps.kubernetes.io/pod-index": name.rpartition("-")[2]}
-        return self._make_pod(name, spec.pod, labels={} if spec.first is None else numbered)
+        owner = {"kind": spec.kind, "name": spec.name}
+        return self._make_pod(name, spec.pod, labels={} if spec.first is None else numbered, owner=owner)
 
     def _make_pod(
         self,
@@ -170,10 +171,11 @@ class Workload:
         spec: PodSpec,
         index: int | None = None,
         labels: Mapping[str, str] | None = None,
+        owner: Mapping[str, str] | None = None,
     ) -> Pod:
         host, prefix = self._hosts[spec.namespace], self.namespaces.prefix(spec.namespace)
         identity = Identity(
-            name, spec.namespace, str(uuid.uuid4()), spec.node or host.node, index, labels or {}, prefix
+            name, spec.namespace, str(uuid.uuid4()), spec.node or host.node, index, labels or {}, prefix, owner or {}
         )
         pod = Pod(identity, spec, host, self._events)
         self.pods.append(pod)

@@ -42,6 +42,7 @@ from konductor_core.controller.pods.long_waits import LongWaits
 from konductor_core.controller.pods.lost_leases import LostLeases
 from konductor_core.controller.pods.obstacles.reports import Obstacles
 from konductor_core.controller.pods.pod_failures import PodFailures
+from konductor_core.controller.pods.pod_origins import PodOrigins
 from konductor_core.controller.pods.pod_watch import PodWatch
 from konductor_core.controller.pods.pulse import Pulse
 from konductor_core.controller.pods.reclaim import Reclaim
@@ -151,6 +152,7 @@ class Controller:
         self.superseded_pods = SupersededPods(view, api, notices)
         self.pod_failures = PodFailures(view, notices)
         self.scheduling_gates = SchedulingGates(view, api, store, notices, self.metrics.gated, nodes=self._nodes)
+        self.pod_origins = PodOrigins(view, store)
         self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
         self.lost_leases = LostLeases(view, api, notices, self._nodes)
         self.events.listeners.append(self.lost_leases.hear)
@@ -252,6 +254,7 @@ class Controller:
                     *(self.sweep, self.reclaim, self.arrivals, self.scheduling_gates, self.lost_leases),
                     *(
                         self.long_waits,
+                        self.pod_origins,
                         self.pod_failures,
                         self.obstacles,
                         self._nodes,

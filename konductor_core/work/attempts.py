@@ -155,6 +155,10 @@ class Attempt:
         refs = [ObjectRef.parse(wait, self.namespace) for wait in waits]
         return [ref._replace(key=ref.key or self.run).id for ref in refs]
 
+    def chosen_id(self, target: ArrivalTarget) -> str:
+        """Return the arrival ID that its command or its annotation names for one of its targets, or nothing."""
+        return self.given if target.arrival in {"", UNKNOWN} else target.arrival
+
     def object_of(self, target: ArrivalTarget) -> ObjectRef:
         """Return the object of one of its targets, without the run."""
         return ObjectRef.parse(target.object, self.namespace)

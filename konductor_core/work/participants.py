@@ -62,7 +62,7 @@ class Entry(NamedTuple):
             work=pod.work or (job.work if job else pod.job),
             index=pod.index,
             is_pool=pod.is_pool,
-            given=pod.given if target.arrival in {"", UNKNOWN} else target.arrival,
+            given=pod.chosen_id(target),
         )
         return cls(pod, target, participant)
 

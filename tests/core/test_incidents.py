@@ -15,6 +15,7 @@ from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import BarrierSpec, Failure, MutexSpec, Pause, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.origins import Origin, arrival_at
 from tests.support.scenes import MINUTE, NOW, barrier, lease, listener, permits, waiter
 
 EXTRACT, TRANSFORM, REPORT = "extract-29971863-2-jjjm5", "transform-29971863-p9hzv", "report-29971863-8dcrp"
@@ -256,3 +257,15 @@ def test_a_keyed_object_is_explained_by_its_keys_in_use():
     found = explain(NamespaceSnapshot("etl", (of_key(""), *keys)), "mutex/m")
     assert [link.object for link in found.chain if not link.depth] == ["mutex/m/wanted", "mutex/m/paused"]
     assert (found.waiting, [cause.text for cause in found.causes]) == (True, ["slow has held mutex/m/wanted for 1m"])
+
+
+def test_numbered_jobs_of_unknown_origin_are_not_taken_for_indexes():
+    scene = NamespaceSnapshot("etl", (stage("a", [EXTRACT], ["stage-2-x7k2p", "stage-3-x7k2p"]),))
+    assert overview(scene).causes[0].stages == "stage-2 and stage-3"
+
+
+@pytest.mark.parametrize("at, cause", [("a/tonight", "start"), ("a/tomorrow", "running"), ("b/tonight", "running")])
+def test_an_arrival_id_names_a_pod_only_at_its_own_object_and_run(at, cause):
+    scene = night(stage("a", ["build-x"], [TRANSFORM]), obstacles=(Obstacle("task", "ErrImagePull"),))
+    origins = {"task": Origin("Pod", "task", arrivals=(arrival_at(f"barrier/{at}", "build"),))}
+    assert overview(replace(scene, origins=origins)).causes[0].type == cause

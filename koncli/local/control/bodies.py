@@ -67,7 +67,7 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
             "namespace": pod.identity.namespace,
             "uid": pod.identity.uid,
             "annotations": {**pod.spec.annotations, **({STOPPED: stopped} if stopped else {})},
-            "ownerReferences": [] if is_bare else [{**job, "controller": True}],
+            "ownerReferences": [] if is_bare else [{**pod.identity.owner, **job, "controller": True}],
             "creationTimestamp": _time(pod.started),
             "deletionTimestamp": _time(pod.ended or time.monotonic()) if pod.interrupted else None,
         },

@@ -4,12 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from koncli.local.control.arrivals import LocalArrivals
+from koncli.local.control.bodies import pod_body
 from konductor_core.errors import KonductorError
 from konductor_core.flows.protocol.objects import resolve
+from konductor_core.flows.reading import origins
 from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import KubePod
+from konductor_core.work.attempts import Attempt
+from konductor_core.work.origins import origin_of
 from konductor_webhook.injection.containers import VOLUME_NAME
 
 if TYPE_CHECKING:
@@ -48,6 +54,10 @@ class LocalController:
 
     async def run(self, pod: Pod) -> None:
         """Schedule a pod, run it until it ends, and clean up after it."""
+        body = pod_body(pod)
+        origin = origin_of(KubePod(body), Attempt.of(body))
+        with suppress(KonductorError):  # explanations then guess its Job
+            await self._k.driver.run(origins.publish(pod.identity.namespace, {pod.name: origin}))
         await self.arrivals.report([pod])
         await self._schedule(pod)
         watching = asyncio.create_task(self._watch_grants(pod))

@@ -47,6 +47,8 @@ class Identity:
     index: int | None = None
     labels: Mapping[str, str] = field(default_factory=dict)
     prefix: str = ""
+    owner: Mapping[str, str] = field(default_factory=dict)
+    """The `kind` and `name` of its Deployment, or of another owner of replicas."""
 
 
 def field_value(path: str, identity: Identity, pod: PodSpec) -> str | None:

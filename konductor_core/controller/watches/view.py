@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeVar
 
 from konductor_core.check.commands import unseen
 from konductor_core.controller.watches.containers import Containers
+from konductor_core.errors import InvalidInput
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
 from konductor_core.models import SPECS
@@ -21,17 +23,19 @@ from konductor_core.pods.annotations import (
     MIRROR_LABEL,
     TRUE,
 )
-from konductor_core.values.guests import SHARED_WITH, listed
+from konductor_core.values.guests import SHARED_WITH, holder_in, listed
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.kube_objects import ENDED_PHASES, KubeObject, KubePod, moment_ms
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of
+from konductor_core.work.origins import origin_of
 
 if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact
     from konductor_core.models import Spec
     from konductor_core.pods.coordination import Coordination
+    from konductor_core.values.origins import Origin
 
 __all__ = ["Namespace", "Pod", "Resource", "Table", "View", "Workload", "moment_ms"]
 
@@ -144,6 +148,7 @@ class Pod:
     restarts: bool = False
     containers: Containers = field(default_factory=Containers)
     attempt: Attempt | None = None
+    origin: Origin | None = None
     failed_wait: Exit = field(default_factory=Exit)
     stamp: JobStamp = field(default_factory=JobStamp)
 
@@ -153,6 +158,15 @@ class Pod:
         return self.phase in ENDED_PHASES
 
     @property
+    def names(self) -> dict[str, str]:
+        """The name of the pod in each namespace where others may wait for it."""
+        home, name = self.key.namespace, self.key.name
+        with suppress(InvalidInput):
+            if host := self.coordination.acquire_namespace:
+                return {home: name, host: holder_in(host, home, name)}
+        return {home: name}
+
+    @property
     def coordination(self) -> Coordination:
         """The coordination that the pod's annotations ask for. Raises `InvalidInput`."""
         return coordination(tuple(self.annotations.items()))
@@ -160,7 +174,7 @@ class Pod:
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Pod:
         """Return the pod in an answer of the API."""
-        pod = KubePod(body)
+        pod, attempt = KubePod(body), Attempt.of(body)
         return cls(
             key=ObjectRef(cls.kind, pod.namespace, pod.name),
             uid=pod.uid,
@@ -178,7 +192,8 @@ class Pod:
             can_fail=pod.spec.get("restartPolicy", "Always") != "Always",
             restarts=pod.may_restart,
             containers=Containers.of(pod),
-            attempt=Attempt.of(body),
+            attempt=attempt,
+            origin=origin_of(pod, attempt),
             failed_wait=_failed_wait(pod),
             stamp=_stamp(pod),
         )

@@ -140,3 +140,16 @@ def test_obstacles_that_the_controller_has_not_written_are_ignored(stored):
 
 def test_an_obstacle_cannot_act_on_a_terminal():
     assert obstacles.parse('[["a", "\\u001b[2J\\nx", [], []]]')[0].text == " [2J x"
+
+
+async def test_explain_finds_the_pod_of_an_arrival_id_that_cannot_start(any_server):
+    async with Stage(any_server.url) as stage, stage.controller():
+        await stage.konductor.barrier("b").define(1)
+        annotations = {"konductor.io/arrive-barrier": "b", "konductor.io/arrival-id": "build"}
+        status = {"phase": "Pending", "containerStatuses": [waiting("ImagePullBackOff")]}
+        await pods.new(stage, "task-1a2b", metadata={"annotations": annotations}, status=status)
+        wait = asyncio.create_task(stage.konductor.barrier("b").wait(holder="next"))
+        found = await explained(stage, "next", "Pod task-1a2b cannot start")
+        assert [cause.type for cause in found.causes] == ["start"]
+        await stage.konductor.barrier("b").arrive("build")
+        await wait

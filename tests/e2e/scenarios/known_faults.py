@@ -160,16 +160,7 @@ OF_SUPERSEDED_WORK: Final = {
     ),
 }
 
-OF_GUESSED_NAMES: Final = {
-    "stuck-task-seems-to-run": Fault(
-        "explain finds a participant's pods by their names, so it misses that a pod with an arrival-id cannot start.",
-        "unnamed-image:",
-        where="work=tool app=no-image",
-        example="work=tool lock=slots app=no-image",
-    ),
-}
-
-KNOWN_FAULTS: Final = OF_HOLDS | OF_SUPERSEDED_WORK | OF_GUESSED_NAMES
+KNOWN_FAULTS: Final = OF_HOLDS | OF_SUPERSEDED_WORK
 
 
 def fault_of(scenario: Scenario, finding: Finding) -> str:

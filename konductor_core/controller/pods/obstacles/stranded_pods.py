@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from konductor_core.errors import InvalidInput
 from konductor_core.flows.reading.obstacles import UNREADY, Obstacle
-from konductor_core.values.guests import holder_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -35,7 +32,7 @@ class StrandedPods:
         return sorted(
             Obstacle(name, f"{UNREADY}{pod.node}")
             for pod in self._stranded.values()
-            if (name := _names(pod).get(namespace))
+            if (name := pod.names.get(namespace))
         )
 
     def _node_changed(self, name: str, *_: object) -> None:
@@ -47,14 +44,5 @@ class StrandedPods:
         known = self._stranded.pop(key, None)
         if after is not None and after.node in self._nodes and not after.ended:
             known = self._stranded[key] = after
-        for namespace in _names(known) if known else ():
+        for namespace in known.names if known else ():
             self._on_news(namespace)
-
-
-def _names(pod: Pod) -> dict[str, str]:
-    """Return the name of a pod in each namespace where others may wait for it."""
-    home, name = pod.key.namespace, pod.key.name
-    with suppress(InvalidInput):
-        if host := pod.coordination.acquire_namespace:
-            return {home: name, host: holder_in(host, home, name)}
-    return {home: name}
