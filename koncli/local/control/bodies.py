@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
-from konductor_core.pods.annotations import LEASE_LOST, STOPPED, SUPERSEDED
+from konductor_core.pods.annotations import STOPPED
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.kube_objects import JOB_NAME, JOB_UID
 
 if TYPE_CHECKING:
-    from koncli.local.pods.pod import Pod
+    from koncli.local.pods.pod import ContainerRun, Pod
+    from koncli.local.pods.podspec import Container
     from koncli.local.workloads.jobs import Job
     from koncli.local.workloads.replicas import Replicas
 
@@ -52,31 +53,48 @@ def deployment_body(deployment: Replicas) -> dict[str, Any]:
 
 def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
     """Return a pod."""
-    labels, failed = pod.spec.labels, pod.failure()
+    labels = pod.spec.labels
     job = {"kind": "Job", "name": labels.get(JOB_NAME), "uid": labels[JOB_UID]} if JOB_UID in labels else {}
-    containers = [
-        {"name": each.name, "command": each.command, "args": each.args, "env": [{"name": v.name} for v in each.env]}
-        for each in pod.spec.containers
-    ]
-    exits = {failed.container.name: failed.exit.code} if failed and failed.exit else {}
-    exits |= {name: code for name, code in pod.exits().items() if name in pod.spec.coordination.main_containers}
-    stopped = SUPERSEDED if pod.is_superseded else LEASE_LOST if pod.lost_lease else ""
     return {
         "metadata": {
             "name": pod.name,
             "namespace": pod.identity.namespace,
             "uid": pod.identity.uid,
-            "annotations": {**pod.spec.annotations, **({STOPPED: stopped} if stopped else {})},
+            "annotations": {**pod.spec.annotations, **({STOPPED: pod.stop_mark} if pod.stop_mark else {})},
             "ownerReferences": [] if is_bare else [{**pod.identity.owner, **job, "controller": True}],
             "creationTimestamp": _time(pod.started),
             "deletionTimestamp": _time(pod.ended or time.monotonic()) if pod.interrupted else None,
         },
-        "spec": {"restartPolicy": pod.spec.restart_policy, "containers": containers},
+        "spec": {
+            "restartPolicy": pod.spec.restart_policy,
+            "initContainers": list(map(_container, pod.spec.init)),
+            "containers": list(map(_container, pod.spec.apps)),
+        },
         "status": {
             "phase": pod.phase,
             "conditions": [{"type": "Ready", "status": str(pod.ready), "lastTransitionTime": _time(pod.ended)}],
-            "containerStatuses": [
-                {"name": name, "state": {"terminated": {"exitCode": code}}} for name, code in exits.items()
-            ],
+            "initContainerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.init],
+            "containerStatuses": [_container_status(pod.containers[container.name]) for container in pod.spec.apps],
         },
     }
+
+
+def _container(container: Container) -> dict[str, Any]:
+    return {
+        "name": container.name,
+        "command": container.command,
+        "args": container.args,
+        "env": [{"name": variable.name} for variable in container.env],
+        "restartPolicy": container.restart_policy,
+        "restartPolicyRules": [{"exitCodes": {"values": [code]}} for code in container.restart_codes.values],
+    }
+
+
+def _container_status(run: ContainerRun) -> dict[str, Any]:
+    status = {"name": run.container.name, "restartCount": run.restarts}
+    if run.exit is None:  # it is waiting or running
+        return {**status, "state": {run.phase: {}}}
+    end = {"terminated": {"exitCode": run.exit.code, "reason": "StartError" if run.exit.error else ""}}
+    if run.phase == "backoff":
+        return {**status, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": end}
+    return {**status, "state": end}

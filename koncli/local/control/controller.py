@@ -12,9 +12,12 @@ from koncli.local.control.bodies import pod_body
 from konductor_core.errors import KonductorError
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import origins
+from konductor_core.pods.annotations import LEASE_LOST
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod
+from konductor_core.work import pods
 from konductor_core.work.attempts import Attempt
+from konductor_core.work.decisions import stop_after_loss
 from konductor_core.work.origins import origin_of
 from konductor_webhook.injection.containers import VOLUME_NAME
 
@@ -115,14 +118,14 @@ class LocalController:
             folder = pod.shared(VOLUME_NAME)
             if folder is not None and (lost := await asyncio.to_thread(_lost_grant, folder)):
                 break
-        pod.lost_lease = True
-        if pod.spec.coordination.on_lost == "signal" and pod.spec.restart_policy == "Never":
+        pod.stop_mark = pod.stop_mark or LEASE_LOST
+        if not stop_after_loss(pods.Pod.of(pod_body(pod))):
             self._say(f"pod {pod.label} has lost {lost}: its containers get TERM")
             pod.terminate()
-        else:
-            self._say(f"pod {pod.label} has lost {lost}: it is deleted")
-            pod.evicted = True
-            await pod.fail("LeaseLost")
+        while not (stop := stop_after_loss(pods.Pod.of(pod_body(pod)))):  # noqa: ASYNC110 - its keeper may end first
+            await asyncio.sleep(_GRANT_CHECK_S)
+        self._say(f"pod {pod.label} has lost {lost}: it is deleted")
+        await pod.evict(stop)
 
     async def _clean_up(self, pod: Pod) -> None:
         """Release the leases of a pod that has ended, arrive for it, and delete its volumes."""

@@ -1,4 +1,4 @@
-"""The controller's part in a local run: holds are renewed and ended, and superseded pods are deleted."""
+"""The controller's part in a local run: holds are renewed and ended, and superseded or stuck pods are deleted."""
 
 from __future__ import annotations
 
@@ -6,10 +6,15 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from koncli.local.control.bodies import job_body, pod_body
 from konductor_core.errors import KonductorError
 from konductor_core.flows import holds
+from konductor_core.flows.reading.snapshots import READERS
+from konductor_core.models import MutexStatus, PermitStatus
+from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.holds import HoldEnd
-from konductor_core.values.identity import Kind
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.work import decisions, jobs, pods
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -23,7 +28,7 @@ _INTERVAL_S: Final = 0.25
 
 
 class HoldLoop:
-    """Looks at the holds and the superseded pods of a run. `replacing` tells if any mutex may have `Replace`."""
+    """Looks at the holds and the holders of a run. `replacing` tells if any mutex may have `Replace`."""
 
     def __init__(self, k: AsyncKonductor, workload: Workload, say: Callable[[str], None], *, replacing: bool) -> None:
         self._k = k
@@ -31,7 +36,8 @@ class HoldLoop:
         self._say = say
         self._replacing = replacing
         self._known: dict[str, dict[str, TendedHold]] = {}
-        self._deleting: set[asyncio.Task[None]] = set()
+        self._starts: dict[Pod, decisions.FailedStart] = {}
+        self._deleting: dict[Pod, asyncio.Task[None]] = {}
 
     async def run(self) -> None:
         """Look until cancelled."""
@@ -39,7 +45,7 @@ class HoldLoop:
             await asyncio.sleep(_INTERVAL_S)
             with suppress(KonductorError):  # the pods report that Redis is away
                 await self.tend()
-                await self._delete_superseded([pod for pod in self._workload.pods if not pod.stopping])
+                await self._judge_holders()
 
     async def tend(self, *, is_over: bool = False) -> None:
         """Renew the holds of the run's pods, or end them. All of them end if the run `is_over`."""
@@ -55,26 +61,38 @@ class HoldLoop:
                     verdict = "end" if is_over else await self._judge(hold, end)
                     await self._k.driver.run(holds.conclude(hold, verdict))
 
-    def _is_ours(self, end: HoldEnd, pods: Sequence[Pod]) -> bool:
+    def _is_ours(self, end: HoldEnd, asking: Sequence[Pod]) -> bool:
         """Tell if a hold is one of this run. An external Redis may have others."""
         if end.uid:
             return any(job.spec.uid.startswith(end.uid) for job in self._workload.jobs)
-        return any(pod.spec.coordination.hold_holder("", "") == end.ref.id for pod in pods)
+        return any(pod.spec.coordination.hold_holder("", "") == end.ref.id for pod in asking)
 
     async def _judge(self, hold: TendedHold, end: HoldEnd) -> Verdict:
         if not end.uid:
             return await self._k.driver.run(holds.judge_barrier(hold, end.ref))
-        goes_on = any(job.spec.uid.startswith(end.uid) and job.ended is None for job in self._workload.jobs)
-        return "keep" if goes_on else "end"
+        running = (jobs.Job.of(job_body(job)) for job in self._workload.jobs if job.ended is None)
+        return "keep" if any(decisions.keeps_hold(job, end) for job in running) else "end"
 
-    async def _delete_superseded(self, pods: Sequence[Pod]) -> None:
-        wanted = [(each.ref(pod.identity.namespace), pod) for pod in pods for each in pod.spec.coordination.acquires]
-        for ref in {ref for ref, _ in wanted if ref.kind is Kind.MUTEX and self._replacing}:
-            with suppress(KonductorError):  # the mutex or its key does not exist yet
-                lease = (await self._k.in_namespace(ref.namespace).mutex(ref.name, key=ref.key or None).status()).first
-                uids = {each.uid for each in lease.users} if lease and lease.superseded_by else set()
-                for pod in (pod for named, pod in wanted if named == ref and pod.identity.uid in uids):
-                    if lease and not pod.is_superseded:
-                        self._say(f"pod {pod.label} is superseded at {ref.id} by {lease.superseded_by}: it is deleted")
-                        pod.evicted = pod.is_superseded = True
-                        self._deleting.add(asyncio.create_task(pod.fail("Superseded")))
+    async def _judge_holders(self) -> None:
+        """Delete the pods that are superseded, and those that keep permits from others and cannot start."""
+        statuses: dict[ObjectRef, PermitStatus] = {}
+        for pod in [pod for pod in self._workload.pods if pod.spec.coordination.acquires and not pod.stopping]:
+            seen, now = pods.Pod.of(pod_body(pod)), asyncio.get_running_loop().time()
+            for ref in set(seen.acquires) - statuses.keys():
+                if seen.containers.stuck or (self._replacing and ref.kind is Kind.MUTEX):
+                    keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+                    with suppress(KonductorError):  # the object or its key does not exist yet
+                        statuses[ref] = await self._k.driver.run(READERS[keys.kind](keys))
+            held = decisions.held_by(seen, statuses.values())
+            for mutex in (status for status in held if isinstance(status, MutexStatus)):
+                stop = decisions.stop_if_superseded(seen, mutex, mutex.spec.on_conflict)
+                self._evict(pod, stop, f"is superseded at {mutex.ref.id} by {mutex.holders[0].superseded_by}")
+            # During each attempt to start, a local container counts as running. That must not restart the timeout.
+            if seen.containers.stuck and (start := decisions.follow_start(self._starts.get(pod), seen, now)):
+                self._starts[pod], stop = decisions.stop_if_stuck(start, held, now)
+                self._evict(pod, stop, "keeps permits from others and cannot start")
+
+    def _evict(self, pod: Pod, stop: decisions.Stop | None, why: str) -> None:
+        if stop and pod not in self._deleting:
+            self._say(f"pod {pod.label} {why}: it is deleted")
+            self._deleting[pod] = asyncio.create_task(pod.evict(stop))

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from koncli.local.pods.podspec import Container, PodSpec
     from koncli.local.pods.values import Identity
     from koncli.local.pods.volumes import PodVolumes
+    from konductor_core.work.decisions import Stop
 
 LAST_LINES = 12
 """Lines of output kept per container, to show why it failed."""
@@ -90,11 +91,9 @@ class Pod:
         self.deleted = False
         """True if it was stopped before it ended by itself."""
         self.evicted = False
-        """True if it was deleted because it lost a lease."""
-        self.lost_lease = False
-        """True if it was deleted or signalled for that reason."""
-        self.is_superseded = False
-        """True if it was deleted for a newer request at a mutex."""
+        """True if Konductor has deleted it."""
+        self.stop_mark = ""
+        """Its annotation `stopped`: why Konductor has deleted or signalled it."""
         self.started: float | None = None
         self.ended: float | None = None
         self.containers = {each.name: ContainerRun(each) for each in spec.containers}
@@ -173,6 +172,13 @@ class Pod:
             self._events.changed()
         apps = {name: each for name, each in self._running.items() if not self.containers[name].container.sidecar}
         await asyncio.gather(*(self._end(name, process) for name, process in apps.items()))
+
+    async def evict(self, stop: Stop) -> None:
+        """Carry out Konductor's decision to delete the pod."""
+        self.evicted = True
+        if stop.is_marked and not self.stopping:
+            self.stop_mark = stop.reason
+        await self.fail(stop.reason)
 
     async def until_stopping(self) -> None:
         """Wait until the pod is being deleted, or has ended."""

@@ -17,6 +17,7 @@ from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import ENABLED_LABEL, Annotation
 from konductor_core.values.holds import HoldEnd
+from konductor_core.work.decisions import keeps_hold
 from konductor_core.work.jobs import Job
 
 if TYPE_CHECKING:
@@ -141,13 +142,13 @@ class Holds:
             is_restoring = not is_whole and self._view.is_in_use(end.ref.namespace, ENABLED_LABEL)
             return "keep" if is_restoring else await self._store.run(holds.judge_barrier(hold, end.ref))
         self._ledger.watch(end.ref.namespace)
-        if _goes_on(self._ledger.living.items.get(end.ref), end.uid):
+        if keeps_hold(self._ledger.living.items.get(end.ref), end):
             return "keep"
         if not has_api:
             raise TimeoutError
         async with asyncio.timeout(API_TIMEOUT):  # the watch may be behind
             body = await self._api.get(end.ref)
-        return "keep" if _goes_on(None if body is None else Job.of(body), end.uid) else "end"
+        return "keep" if keeps_hold(None if body is None else Job.of(body), end) else "end"
 
     def _forget(self, hold: TendedHold) -> None:
         del self._known[hold.namespace][hold.holder]
@@ -156,9 +157,3 @@ class Holds:
             self._ended_by[end.ref.parent].discard((hold.namespace, hold.holder))
             if not self._ended_by[end.ref.parent]:
                 del self._ended_by[end.ref.parent]
-
-
-def _goes_on(job: Job | None, uid: str) -> bool:
-    """Tell if the Job whose uid begins so may still make pods."""
-    is_same = job is not None and job.uid.startswith(uid)
-    return job is not None and is_same and job.is_active and not (job.is_suspended or job.has_deletion_timestamp)

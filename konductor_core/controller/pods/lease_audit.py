@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.lost_leases import cause_of, wanted_by
+from konductor_core.controller.pods.lost_leases import cause_of
 from konductor_core.controller.pods.reclaim import ALL_HOLDERS
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
@@ -78,8 +78,8 @@ class LeaseAudit:
         if pod is None or not _relies_on_leases(pod):
             self._queue.forget(key)
             return None
-        wanted, untraced = wanted_by(pod), []
-        for ref in (acquire.ref(key.namespace) for acquire in wanted.acquires):
+        wanted, untraced = pod.wanted, []
+        for ref in pod.acquires:
             if not await self._store.run(upkeep.is_marked(ref.namespace)):
                 return RESTORING if self._view.is_in_use(ref.namespace, ENABLED_LABEL) else None
             if not await self._account_for(pod, ref):
@@ -115,12 +115,12 @@ class LeaseAudit:
 
 
 def _relies_on_leases(pod: Pod) -> bool:
-    return pod.containers.is_initialized and not (pod.ended or pod.deleting) and bool(wanted_by(pod).acquires)
+    return pod.containers.is_initialized and pod.is_active and bool(pod.acquires)
 
 
 def _holder_of(pod: Pod, namespace: str) -> str:
     """Return the name under which the acquire container of a pod holds the leases of a namespace."""
-    wanted = wanted_by(pod)
+    wanted = pod.wanted
     name = wanted.hold_holder(pod.job, pod.job_uid) or wanted.holder_of(pod.key.name, pod.uid, pod.node)
     return holder_in(namespace, pod.key.namespace, name)
 

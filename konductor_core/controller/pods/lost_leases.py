@@ -8,19 +8,19 @@ from __future__ import annotations
 
 import logging
 from collections import Counter, defaultdict
-from contextlib import suppress
 from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
+from konductor_core.controller.pods.stopping import stop_pod
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import InvalidInput, Unavailable
+from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition.leases import pod_of_loss, reason_of_loss
 from konductor_core.flows.reading.obstacles import printable
-from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
+from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import PermitStatus
-from konductor_core.pods.annotations import LEASE_LOST, STOPPED, Annotation
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.annotations import LEASE_LOST, Annotation
+from konductor_core.work.decisions import stop_after_loss
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from konductor_core.models.objects import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["LostLeases", "cause_of", "wanted_by"]
+__all__ = ["LostLeases", "cause_of"]
 
 log = logging.getLogger(__name__)
 
@@ -92,7 +92,7 @@ class LostLeases:
     def still_running(self) -> Counter[str]:
         """Return by namespace the number of pods that run on after the loss of a lease of their annotations."""
         pods = [(pod, lost) for uid, lost in self._lost.items() if (pod := self._pod(uid))]
-        return Counter(pod.key.namespace for pod, lost in pods if any(_acquires(pod, key) for key in lost))
+        return Counter(pod.key.namespace for pod, lost in pods if any(key in pod.acquires for key in lost))
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Record which pods hold leases of an object. A keeper that runs notices a new epoch by itself."""
@@ -121,7 +121,7 @@ class LostLeases:
             self._forget(before.uid)
         if after is not None:
             self._pods[after.uid] = key
-            if after.uid in self._lost and _must_go(after):
+            if after.uid in self._lost and stop_after_loss(after):
                 self._queue.add(key)
 
     def _node_changed(self, name: str, *_: object) -> None:
@@ -151,7 +151,7 @@ class LostLeases:
         if event.type == "lost" and (pod := self._pod(pod_of_loss(event.detail or "") or "")):
             if key in self._held.get(pod.uid, ()) and key.namespace in _namespaces_of(pod):
                 self.lose(pod, key, cause_of(event))
-            elif _acquires(pod, key):
+            elif key in pod.acquires:
                 for listener in self.doubted:
                     listener(pod.key)
             else:
@@ -165,7 +165,7 @@ class LostLeases:
     def _relying(self, key: ObjectRef, holder: str) -> Iterator[tuple[Pod, _Lease]]:
         """Yield the pods whose apps rely on a holder's lease. Before its app may start, a pod acquires it again."""
         for uid in self._objects[key].uids.get(holder, ()) if key in self._objects else ():
-            if (pod := self._pod(uid)) and pod.containers.is_initialized and _acquires(pod, key):
+            if (pod := self._pod(uid)) and pod.containers.is_initialized and key in pod.acquires:
                 yield pod, self._held[uid][key]
 
     def lose(self, pod: Pod, key: ObjectRef, cause: str) -> None:
@@ -179,26 +179,24 @@ class LostLeases:
         pod = self._view.pod(key)
         if pod is None or pod.ended or pod.uid not in self._lost:
             return
-        deletes, is_stranded = _must_go(pod), pod.node in self._nodes
+        stop, is_stranded = stop_after_loss(pod), pod.node in self._nodes
         if pod.deleting and not is_stranded:
             return
-        if deletes:
+        if stop:
             outcome = f"; the pod is being deleted, as {Annotation.ON_LOST} asks"
-        elif wanted_by(pod).on_lost == "continue":
+        elif pod.wanted.on_lost == "continue":
             outcome = f"; it works on, maybe beside the next holder: stop it, or set {Annotation.ON_LOST}"
         else:
             outcome = ""
         if is_stranded:
-            stops = "only its keeper's signal" if wanted_by(pod).on_lost == "signal" else "no deletion"
+            stops = "only its keeper's signal" if pod.wanted.on_lost == "signal" else "no deletion"
             outcome += f"; its node {pod.node} is not ready, so {stops} stops the app: check that the node is off"
         for lost, cause in tuple(self._lost[pod.uid].items()):
             message = f"lost its lease of {lost.relative_to(pod.key.namespace)}: {cause}{outcome}"
-            await self._notices.tell(pod.key, pod.uid, "LeaseLost", message, identity=f"{lost} {deletes} {is_stranded}")
-        if deletes and not pod.deleting:
-            if pod.attempt:  # its Job may take an exit code of 0 for a success
-                with suppress(Missing, Conflict):
-                    await self._api.patch(pod.key, {"metadata": {"uid": pod.uid, "annotations": {STOPPED: LEASE_LOST}}})
-            await self._api.delete(pod.key, pod.uid)
+            identity = f"{lost} {bool(stop)} {is_stranded}"
+            await self._notices.tell(pod.key, pod.uid, LEASE_LOST, message, identity=identity)
+        if stop and not pod.deleting:
+            await stop_pod(self._api, pod, stop)
 
 
 def cause_of(event: Event) -> str:
@@ -211,28 +209,6 @@ def cause_of(event: Event) -> str:
     return causes.get(event.type, "")
 
 
-def _must_go(pod: Pod) -> bool:
-    """Tell if a pod is to be deleted. A signal is not enough if the kubelet restarts the app, or nobody can send it.
-
-    A keeper that has restarted may know of no lease: the reboot of a node empties its volume.
-    """
-    on_lost, containers = wanted_by(pod).on_lost, pod.containers
-    is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
-    return on_lost == "delete-pod" or (on_lost == "signal" and (pod.restarts or is_unsignalled))
-
-
-def _acquires(pod: Pod, key: ObjectRef) -> bool:
-    return any(each.ref(pod.key.namespace) == key for each in wanted_by(pod).acquires)
-
-
 def _namespaces_of(pod: Pod) -> set[str]:
     """Return the namespaces in which a pod's keeper holds leases. Its uid is known to all guests of a shared one."""
-    return {pod.key.namespace, wanted_by(pod).acquire_namespace}
-
-
-def wanted_by(pod: Pod) -> Coordination:
-    """Return what the annotations of a pod ask for; nothing if they are malformed."""
-    try:
-        return pod.coordination
-    except InvalidInput:
-        return Coordination()
+    return {pod.key.namespace, pod.wanted.acquire_namespace}

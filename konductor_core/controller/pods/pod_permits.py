@@ -169,7 +169,7 @@ class PodPermits:
         if not self._active:
             return
         if before is not None and (asker := self._asker(before.uid)):
-            if after is None or after.uid != before.uid or after.deleting or after.ended:
+            if after is None or after.uid != before.uid or not after.is_active:
                 self._forget(asker, cancels=self._is_invited(asker) or asker.state in {Code.QUEUED, Code.GRANTED})
             elif after.phase == "Running":
                 self._forget(asker, cancels=False)

@@ -121,7 +121,7 @@ class SchedulingGates:
                     self._queue.add(pod)
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
-        if after is None or SCHEDULING_GATE not in after.gates or after.deleting or after.ended:
+        if after is None or SCHEDULING_GATE not in after.gates or not after.is_active:
             if self._waiting.pop(key, None):
                 self._queue.forget(key)
         elif key not in self._waiting or self._waiting[key].uid != after.uid:

@@ -4,42 +4,25 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeVar
 
-from konductor_core.check.commands import unseen
-from konductor_core.controller.watches.containers import Containers
-from konductor_core.errors import InvalidInput
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
 from konductor_core.models import SPECS
-from konductor_core.pods.annotations import (
-    ACQUIRER,
-    CONNECTION_SECRET,
-    CONTROLLER,
-    COORDINATED_LABEL,
-    FALSE,
-    MIRROR_LABEL,
-    TRUE,
-)
-from konductor_core.values.guests import SHARED_WITH, holder_in, listed
-from konductor_core.values.identity import GROUP, Kind, ObjectRef
+from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE
+from konductor_core.values.guests import SHARED_WITH, listed
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
-from konductor_core.values.kube_objects import ENDED_PHASES, KubeObject, KubePod, moment_ms
-from konductor_core.values.members import JOB_STAMP, JobStamp
-from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of
-from konductor_core.work.origins import origin_of
+from konductor_core.values.kube_objects import KubeObject, moment_ms
+from konductor_core.work.pods import Pod
 
 if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact
     from konductor_core.models import Spec
-    from konductor_core.pods.coordination import Coordination
-    from konductor_core.values.origins import Origin
 
 __all__ = ["Namespace", "Pod", "Resource", "Table", "View", "Workload", "moment_ms"]
 
-SHORT_COMMAND: Final = 2_000
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
@@ -118,114 +101,6 @@ class Resource:
             applied=not restored and bool(configuration or managed),
             restored=restored,
         )
-
-
-@dataclass(frozen=True, slots=True)
-class Pod:
-    """The parts of a pod that the controller uses, with Konductor's annotations only.
-
-    It is an `attempt` if it arrives somewhere. `gates` are its scheduling gates, and `node` is empty until it
-    is scheduled. `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
-    other. `labelled` is true if the webhook has changed the pod, and false if a release before the label has.
-    """
-
-    kind: ClassVar = "Pod"
-
-    key: ObjectRef
-    uid: str
-    version: str
-    phase: str
-    deleting: bool
-    annotations: Mapping[str, str]
-    job: str
-    job_uid: str
-    gates: tuple[str, ...]
-    connected_ms: int = 0
-    created_ms: int = 0
-    node: str = ""
-    labelled: bool = True
-    can_fail: bool = False
-    restarts: bool = False
-    containers: Containers = field(default_factory=Containers)
-    attempt: Attempt | None = None
-    origin: Origin | None = None
-    failed_wait: Exit = field(default_factory=Exit)
-    stamp: JobStamp = field(default_factory=JobStamp)
-
-    @property
-    def ended(self) -> bool:
-        """Tell if all containers of the pod have stopped for good."""
-        return self.phase in ENDED_PHASES
-
-    @property
-    def names(self) -> dict[str, str]:
-        """The name of the pod in each namespace where others may wait for it."""
-        home, name = self.key.namespace, self.key.name
-        with suppress(InvalidInput):
-            if host := self.coordination.acquire_namespace:
-                return {home: name, host: holder_in(host, home, name)}
-        return {home: name}
-
-    @property
-    def coordination(self) -> Coordination:
-        """The coordination that the pod's annotations ask for. Raises `InvalidInput`."""
-        return coordination(tuple(self.annotations.items()))
-
-    @classmethod
-    def of(cls, body: Mapping[str, Any]) -> Pod:
-        """Return the pod in an answer of the API."""
-        pod, attempt = KubePod(body), Attempt.of(body)
-        return cls(
-            key=ObjectRef(cls.kind, pod.namespace, pod.name),
-            uid=pod.uid,
-            version=pod.version,
-            phase=pod.phase,
-            deleting=pod.is_deleting,
-            annotations={name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")},
-            job=pod.controlling_job.name,
-            job_uid=pod.controlling_job.uid,
-            gates=tuple(gate["name"] for gate in pod.spec.get("schedulingGates") or []),
-            connected_ms=pod.created_ms if _is_connected(pod) else 0,
-            created_ms=pod.created_ms,
-            node=pod.spec.get("nodeName") or "",
-            labelled=COORDINATED_LABEL in pod.labels,
-            can_fail=pod.spec.get("restartPolicy", "Always") != "Always",
-            restarts=pod.may_restart,
-            containers=Containers.of(pod),
-            attempt=attempt,
-            origin=origin_of(pod, attempt),
-            failed_wait=_failed_wait(pod),
-            stamp=_stamp(pod),
-        )
-
-
-def _failed_wait(pod: KubePod) -> Exit:
-    """Return the failure of an init container that is Konductor's or runs koncli alone, whose exit codes are known."""
-    found = exit_of(pod)
-    for each in pod.init_containers if found.code else ():
-        words = [*(each.get("command") or ()), *(each.get("args") or ())]
-        line = " ".join(words)
-        if each["name"] == found.container and (
-            "konductor-sidecar" in words or ("koncli" in line and len(line) < SHORT_COMMAND and not unseen(words))
-        ):
-            return found
-    return Exit()
-
-
-def _stamp(pod: KubePod) -> JobStamp:
-    """Return the Job as the pod's acquire container knows it."""
-    acquirers = (each for each in pod.init_containers if each.get("name") == ACQUIRER)
-    variables = (each for container in acquirers for each in container.get("env") or ())
-    return JobStamp.parse(next((each.get("value") for each in variables if each.get("name") == JOB_STAMP), ""))
-
-
-def _is_connected(pod: KubePod) -> bool:
-    """Tell if a container has a variable from the Secret with the connection to Redis."""
-    return any(
-        ((variable.get("valueFrom") or {}).get("secretKeyRef") or {}).get("name") == CONNECTION_SECRET
-        for container in (*pod.init_containers, *pod.app_containers)
-        for variable in container.get("env") or []
-    )
 
 
 @dataclass(frozen=True, slots=True)

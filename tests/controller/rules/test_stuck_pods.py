@@ -122,11 +122,12 @@ async def test_the_time_counts_on_between_two_pulls_but_no_pull_is_cut_short(wor
     assert await deleted_after(world, part, 0) == ["uid-p"]
 
 
-async def test_a_pod_whose_pull_begins_during_the_check_stays(world, part):
+@pytest.mark.parametrize("change", [PULLING, containers(app=RUNS)], ids=["pull", "app"])
+async def test_a_pod_whose_pull_or_app_begins_during_the_check_stays(world, part, change):
     stuck(world)
     world.hold("mutex/m", "p")
     world.queue("mutex/m", "rival")
-    world.store.before_flow = lambda _: world.change_pod("p", PULLING)
+    world.store.before_flow = lambda _: world.change_pod("p", change)
     assert await deleted_after(world, part, 10) == []
 
 

@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from konductor_core.controller.pods.stopping import stop_pod
 from konductor_core.errors import InvalidInput
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import Annotation
-from konductor_core.values.durations import SECOND, about
+from konductor_core.values.durations import about
+from konductor_core.work.decisions import FailedStart, follow_start, held_by, stop_if_stuck
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,16 +30,6 @@ if TYPE_CHECKING:
 __all__ = ["StuckPods"]
 
 
-@dataclass(slots=True)
-class _Stuck:
-    """Since when a container of a pod fails to start, and how many requests its objects had refused by then."""
-
-    pod: Pod
-    container: str
-    since: float
-    refusals: int | None = None
-
-
 class StuckPods:
     """Follows the pods of a view. `on_news` is called with the namespace of one that fails to start."""
 
@@ -49,21 +40,15 @@ class StuckPods:
         self._store = store
         self._notices = notices
         self._on_news = on_news
-        self._stuck: defaultdict[str, dict[str, _Stuck]] = defaultdict(dict)
+        self._stuck: defaultdict[str, dict[str, FailedStart]] = defaultdict(dict)
         view.pods.listeners.append(self._pod_changed)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         known = self._stuck[key.namespace].pop(before.uid, None) if before and key.namespace in self._stuck else None
-        if after is None or after.ended or after.deleting or after.containers.has_started:
-            return
-        container = after.containers.stuck
-        if known and known.pod.uid == after.uid and container in {"", known.container}:  # also between two attempts
-            known.pod = after
-            self._stuck[key.namespace][after.uid] = known
-        elif container:
-            self._stuck[key.namespace][after.uid] = _Stuck(after, container, time.monotonic())
-        if container:
-            self._on_news(key.namespace)
+        if after and (start := follow_start(known, after, time.monotonic())):
+            self._stuck[key.namespace][after.uid] = start
+            if after.containers.stuck:
+                self._on_news(key.namespace)
 
     @property
     def namespaces(self) -> list[str]:
@@ -73,38 +58,34 @@ class StuckPods:
     async def check(self, namespace: str) -> list[Obstacle]:
         """Return why pods of a namespace cannot start, those with permits first. Delete those whose time is up."""
         statuses: dict[ObjectRef, PermitStatus | None] = {}
-        found = []
-        for stuck in [each for each in self._stuck.get(namespace, {}).values() if each.pod.containers.stuck]:
-            pod = stuck.pod
+        obstacles = []
+        for pod in [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]:
             held = await self._held_by(pod, statuses)
-            found.append((not held, Obstacle(pod.key.name, pod.containers.reason)))
-            if held:
-                await self._limit_hold(stuck, pod, held)
-        return [obstacle for _, obstacle in sorted(found)]
+            obstacles.append((not held, Obstacle(pod.key.name, pod.containers.reason)))
+            await self._limit_start(pod, held)
+        return [obstacle for _, obstacle in sorted(obstacles)]
 
     async def _held_by(self, pod: Pod, statuses: dict[ObjectRef, PermitStatus | None]) -> list[PermitStatus]:
         """Return the objects of its annotations that a pod holds. `statuses` has those that were read already."""
         try:
-            refs = [each.ref(pod.key.namespace) for each in pod.coordination.acquires]
-            for ref in set(refs) - statuses.keys():
+            for ref in set(pod.acquires) - statuses.keys():
                 status = await self._store.read(ref)
                 statuses[ref] = status if isinstance(status, PermitStatus) else None
-        except InvalidInput:
+        except InvalidInput:  # it names a key of an object that has none
             return []
-        found = filter(None, map(statuses.get, refs))
-        return [each for each in found if any(user.uid == pod.uid for lease in each.holders for user in lease.users)]
+        return held_by(pod, filter(None, map(statuses.get, pod.acquires)))
 
-    async def _limit_hold(self, stuck: _Stuck, pod: Pod, held: list[PermitStatus]) -> None:
+    async def _limit_start(self, pod: Pod, held: list[PermitStatus]) -> None:
         """Delete a pod that has been stuck for too long, if others wait for its permits or were refused them."""
-        refusals = sum(each.counters.get("refusals", 0) for each in held)
-        if stuck.refusals is None:
-            stuck.refusals = refusals
-        timeout_ms = pod.coordination.start_timeout_ms
-        is_late = time.monotonic() - stuck.since >= timeout_ms / SECOND
-        if is_late and stuck.pod.containers.stuck and (refusals > stuck.refusals or any(each.waiting for each in held)):
+        starts = self._stuck[pod.key.namespace]
+        if pod.uid not in starts:  # it has started or ended while Redis was read
+            return
+        starts[pod.uid], stop = stop_if_stuck(starts[pod.uid], held, time.monotonic())
+        if stop:
+            timeout = about(pod.wanted.start_timeout_ms)
             message = (
-                f"holds {', '.join(each.ref.id for each in held)}, which others need, and has not started within "
-                f"{about(timeout_ms)} ({Annotation.START_TIMEOUT}), so it is being deleted: {pod.containers.reason}"
+                f"holds {', '.join(status.ref.id for status in held)}, which others need, and has not started within "
+                f"{timeout} ({Annotation.START_TIMEOUT}), so it is being deleted: {pod.containers.reason}"
             )
-            await self._notices.tell(pod.key, pod.uid, "StartTimedOut", message, identity="once")
-            await self._api.delete(pod.key, pod.uid)
+            await self._notices.tell(pod.key, pod.uid, stop.reason, message, identity="once")
+            await stop_pod(self._api, pod, stop)

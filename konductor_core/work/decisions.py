@@ -1,0 +1,99 @@
+"""Decides when Konductor deletes a pod, and when the hold of a Job ends. Pure.
+
+The controller and the local runner gather the facts, and ask here. `controller.pods.stopping.stop_pod` carries out a
+`Stop` in a cluster, and `koncli.local.pods.pod.Pod.evict` in a local run.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.pods.annotations import LEASE_LOST, SUPERSEDED
+from konductor_core.values.durations import SECOND
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from konductor_core.models import MutexStatus, PermitStatus
+    from konductor_core.values.holds import HoldEnd
+    from konductor_core.work.jobs import Job
+    from konductor_core.work.pods import Pod
+
+
+class Stop(NamedTuple):
+    """The decision to delete a pod.
+
+    A pod that `is_marked` first gets the reason as its annotation `stopped`. Its app may exit with 0 on SIGTERM, and
+    its Job would take that for a success.
+    """
+
+    reason: str
+    is_marked: bool
+
+
+def stop_after_loss(pod: Pod) -> Stop | None:
+    """Decide about a pod that has lost a lease. With None it works on, or a signal is enough, as `on-lost` asks."""
+    on_lost, containers = pod.wanted.on_lost, pod.containers
+    # A keeper that has restarted may know of no lease: the reboot of a node empties its volume.
+    is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
+    if on_lost == "delete-pod" or (on_lost == "signal" and (pod.restarts or is_unsignalled)):
+        return Stop(LEASE_LOST, is_marked=pod.attempt is not None)
+    return None
+
+
+def stop_if_superseded(pod: Pod, mutex: MutexStatus, on_conflict: str) -> Stop | None:
+    """Decide about a pod that may hold a mutex. A program that locks the mutex by itself also stops by itself.
+
+    In a cluster, `on_conflict` must be that of the custom resource: any pod of the namespace can write to Redis.
+    """
+    is_asked_to_stop = any(lease.superseded_by for lease in mutex.holders)
+    if pod.is_active and on_conflict == "Replace" and is_asked_to_stop and held_by(pod, [mutex]):
+        return Stop(SUPERSEDED, is_marked=True)
+    return None
+
+
+def held_by(pod: Pod, statuses: Iterable[PermitStatus]) -> list[PermitStatus]:
+    """Return the objects that a pod's annotations acquire, and of which the pod has a lease."""
+    named = [status for status in statuses if status.ref in pod.acquires]
+    return [status for status in named if any(user.uid == pod.uid for lease in status.holders for user in lease.users)]
+
+
+class FailedStart(NamedTuple):
+    """Since when a container of a pod fails to start, in seconds of any clock.
+
+    `refusals` is the number of requests that the pod's objects had refused when it was first seen to hold them.
+    """
+
+    pod: Pod
+    container: str
+    since: float
+    refusals: int | None = None
+
+
+def follow_start(known: FailedStart | None, pod: Pod, now: float) -> FailedStart | None:
+    """Return what is known after a change of a pod. Each container has the whole `start-timeout`."""
+    if not pod.is_active or pod.containers.has_started:
+        return None
+    container = pod.containers.stuck
+    if known and known.pod.uid == pod.uid and container in {"", known.container}:  # none is stuck during an attempt
+        return known._replace(pod=pod)
+    return FailedStart(pod, container, now) if container else None
+
+
+def stop_if_stuck(start: FailedStart, held: Sequence[PermitStatus], now: float) -> tuple[FailedStart, Stop | None]:
+    """Decide about a pod that cannot start and has the `held` objects. Also return `start` for the next decision."""
+    if not held:
+        return start, None
+    refusals = sum(status.counters.get("refusals", 0) for status in held)
+    refusals_before = refusals if start.refusals is None else start.refusals
+    is_needed = refusals > refusals_before or any(status.waiting for status in held)
+    is_late = now - start.since >= start.pod.wanted.start_timeout_ms / SECOND
+    stop = Stop("StartTimedOut", is_marked=False) if is_late and is_needed and start.pod.containers.stuck else None
+    return start._replace(refusals=refusals_before), stop
+
+
+def keeps_hold(job: Job | None, end: HoldEnd) -> bool:
+    """Tell if a Job is that of a hold, and may still make pods. `flows.holds.judge_barrier` judges other holds."""
+    if job is None or not job.uid.startswith(end.uid):
+        return False
+    return job.is_active and not job.is_suspended and not job.has_deletion_timestamp

@@ -1,0 +1,212 @@
+"""Pods as Konductor's decisions need them: what they ask for, whether their containers run, and why one cannot."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
+
+from konductor_core.check.commands import unseen
+from konductor_core.errors import InvalidInput
+from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER
+from konductor_core.pods.coordination import Coordination
+from konductor_core.values.guests import holder_in
+from konductor_core.values.identity import GROUP, ObjectRef
+from konductor_core.values.kube_objects import ENDED_PHASES, KubePod
+from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of
+from konductor_core.work.origins import origin_of
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from konductor_core.values.origins import Origin
+    from konductor_core.values.shapes import Json
+
+SHORT_COMMAND: Final = 2_000
+UNDER_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+"""Reasons of a waiting container for which the kubelet is at work, as in a slow pull. Any other one is a failure."""
+LONGEST_MESSAGE: Final = 200
+_SANDBOX: Final = "PodReadyToStartContainers"
+
+
+class Containers(NamedTuple):
+    """The app is the pod's own containers, without its init containers.
+
+    The pod `has_sandbox` once its volumes and its network are set up. Until every container of the app `has_started`,
+    `stuck` is the container that fails to start, if one does, and `reason` says why.
+    """
+
+    is_initialized: bool = False
+    has_sandbox: bool = False
+    has_started: bool = False
+    app_runs: bool = False
+    keeper_runs: bool = False
+    keeper_has_restarted: bool = False
+    stuck: str = ""
+    reason: str = ""
+
+    @classmethod
+    def of(cls, pod: KubePod) -> Containers:
+        """Return the state in the status of a pod."""
+        init, own = pod.init_statuses, pod.app_statuses
+        unstarted = [container for container in own if not _has_started(container)]
+        has_begun = len(unstarted) < len(own)
+        is_initialized = has_begun or pod.phase == "Running" or bool(pod.condition("Initialized"))
+        keeper: Json = next((container for container in init if container.get("name") == KEEPER), {})
+        containers = cls(
+            is_initialized=is_initialized,
+            has_sandbox=has_begun or any(map(_has_started, init)) or bool(pod.condition(_SANDBOX)),
+            has_started=has_begun and not unstarted,
+            app_runs=any(map(_runs, own)),
+            keeper_runs=_runs(keeper),
+            keeper_has_restarted=bool(keeper.get("restartCount")),
+        )
+        for container in unstarted if has_begun else (*init, *own):
+            waiting = _state(container).get("waiting") or {}
+            if waiting.get("reason", "") not in UNDER_WAY:
+                why = ": ".join(filter(None, (waiting["reason"], waiting.get("message", "")[:LONGEST_MESSAGE])))
+                return containers._replace(stuck=container["name"], reason=f"container {container['name']}: {why}")
+        return containers
+
+
+def _has_started(container: Json) -> bool:
+    """Tell if the program of a container has ever run. One that the runtime cannot execute has not."""
+    state = _state(container)
+    if "waiting" in state and (last := (container.get("lastState") or {}).get("terminated")):
+        return bool(last.get("reason") != "StartError")
+    if (state.get("terminated") or {}).get("reason") == "StartError":
+        return False
+    return _runs(container) or "terminated" in state or bool(container.get("restartCount"))
+
+
+def _state(container: Json) -> Json:
+    return container.get("state") or {}
+
+
+def _runs(container: Json) -> bool:
+    return "running" in _state(container)
+
+
+@dataclass(frozen=True, slots=True)
+class Pod:
+    """The parts of a pod that the controller uses, with Konductor's annotations only.
+
+    It is an `attempt` if it arrives somewhere. `gates` are its scheduling gates, and `node` is empty until it
+    is scheduled. `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
+    other. `labelled` is true if the webhook has changed the pod, and false if a release before the label has.
+    """
+
+    kind: ClassVar = "Pod"
+
+    key: ObjectRef
+    uid: str
+    version: str
+    phase: str
+    deleting: bool
+    annotations: Mapping[str, str]
+    job: str
+    job_uid: str
+    gates: tuple[str, ...]
+    connected_ms: int = 0
+    created_ms: int = 0
+    node: str = ""
+    labelled: bool = True
+    can_fail: bool = False
+    restarts: bool = False
+    containers: Containers = field(default_factory=Containers)
+    attempt: Attempt | None = None
+    origin: Origin | None = None
+    failed_wait: Exit = field(default_factory=Exit)
+    stamp: JobStamp = field(default_factory=JobStamp)
+
+    @property
+    def ended(self) -> bool:
+        """Tell if all containers of the pod have stopped for good."""
+        return self.phase in ENDED_PHASES
+
+    @property
+    def names(self) -> dict[str, str]:
+        """The name of the pod in each namespace where others may wait for it."""
+        home, name = self.key.namespace, self.key.name
+        if host := self.wanted.acquire_namespace:
+            return {home: name, host: holder_in(host, home, name)}
+        return {home: name}
+
+    @property
+    def coordination(self) -> Coordination:
+        """The coordination that the pod's annotations ask for. Raises `InvalidInput`."""
+        return coordination(tuple(self.annotations.items()))
+
+    @property
+    def is_active(self) -> bool:
+        """Tell if the pod has neither ended nor is being deleted."""
+        return not self.ended and not self.deleting
+
+    @property
+    def wanted(self) -> Coordination:
+        """The pod's `coordination`; none if its annotations are malformed."""
+        try:
+            return self.coordination
+        except InvalidInput:
+            return Coordination()
+
+    @property
+    def acquires(self) -> list[ObjectRef]:
+        """The objects that the pod's annotations acquire."""
+        return [acquire.ref(self.key.namespace) for acquire in self.wanted.acquires]
+
+    @classmethod
+    def of(cls, body: Json) -> Pod:
+        """Return the pod in an answer of the API."""
+        pod, attempt = KubePod(body), Attempt.of(body)
+        return cls(
+            key=ObjectRef(cls.kind, pod.namespace, pod.name),
+            uid=pod.uid,
+            version=pod.version,
+            phase=pod.phase,
+            deleting=pod.is_deleting,
+            annotations={name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")},
+            job=pod.controlling_job.name,
+            job_uid=pod.controlling_job.uid,
+            gates=tuple(gate["name"] for gate in pod.spec.get("schedulingGates") or []),
+            connected_ms=pod.created_ms if _is_connected(pod) else 0,
+            created_ms=pod.created_ms,
+            node=pod.spec.get("nodeName") or "",
+            labelled=COORDINATED_LABEL in pod.labels,
+            can_fail=pod.spec.get("restartPolicy", "Always") != "Always",
+            restarts=pod.may_restart,
+            containers=Containers.of(pod),
+            attempt=attempt,
+            origin=origin_of(pod, attempt),
+            failed_wait=_failed_wait(pod),
+            stamp=_stamp(pod),
+        )
+
+
+def _failed_wait(pod: KubePod) -> Exit:
+    """Return the failure of an init container that is Konductor's or runs koncli alone, whose exit codes are known."""
+    found = exit_of(pod)
+    for each in pod.init_containers if found.code else ():
+        words = [*(each.get("command") or ()), *(each.get("args") or ())]
+        line = " ".join(words)
+        if each["name"] == found.container and (
+            "konductor-sidecar" in words or ("koncli" in line and len(line) < SHORT_COMMAND and not unseen(words))
+        ):
+            return found
+    return Exit()
+
+
+def _stamp(pod: KubePod) -> JobStamp:
+    """Return the Job as the pod's acquire container knows it."""
+    acquirers = (each for each in pod.init_containers if each.get("name") == ACQUIRER)
+    variables = (each for container in acquirers for each in container.get("env") or ())
+    return JobStamp.parse(next((each.get("value") for each in variables if each.get("name") == JOB_STAMP), ""))
+
+
+def _is_connected(pod: KubePod) -> bool:
+    """Tell if a container has a variable from the Secret with the connection to Redis."""
+    return any(
+        ((variable.get("valueFrom") or {}).get("secretKeyRef") or {}).get("name") == CONNECTION_SECRET
+        for container in (*pod.init_containers, *pod.app_containers)
+        for variable in container.get("env") or []
+    )
