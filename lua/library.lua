@@ -5,6 +5,7 @@
 --@prelude lib/base
 --@prelude lib/operations
 
+--@include lib/records
 --@include lib/names
 --@include lib/journal
 --@include lib/retries

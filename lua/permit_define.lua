@@ -1,6 +1,6 @@
 -- Creates or updates an object that grants permits. Growing wakes waiters; shrinking never revokes a lease.
 -- KEY: object
--- ARGV: owner labels permits ttl policy bypass keyttl window cap conflict slots overrides
+-- ARGV: owner labels (field value)*
 -- REPLY: code next_change_ms epoch owner, or if its kind of leases cannot change, 'keyed' or ''
 -- GUARANTEE: no-op if equal; only its custom resource may change an owned object; a new uid starts a new epoch, which
 -- takes over the living leases.
@@ -11,6 +11,7 @@
 --@import names: index_key
 --@import ownership: is_foreign, is_successor
 --@import permits: lifecycle, object_of_key
+--@import records: FIELDS, records
 
 -- True if the spec would change what a lease of the object is. That takes a new object.
 local function changes_kind(object, spec)
@@ -26,7 +27,7 @@ local function stored(object, field)
 end
 
 local function differs(object, spec)
-  for _, field in ipairs({'labels', 'keyttl', 'slots', 'overrides', unpack(lifecycle.fields)}) do
+  for _, field in ipairs({'labels', unpack(FIELDS.permit_spec)}) do
     if stored(object, field) ~= (spec[field] or false) then
       return true
     end
@@ -80,7 +81,8 @@ local function define(object, owner, spec)
 end
 
 operation('permit_define', GROWS, function()
-  local spec = lifecycle.read_spec()
+  local spec = records.read(3)
+  spec.labels = ARGV[2]
   local object = object_of_key()
   local code, owner = define(object, ARGV[1], spec)
   if code == UNFINISHED then

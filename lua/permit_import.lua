@@ -1,9 +1,8 @@
 -- Restores an object that Redis has lost, from its last status: its epoch, each lease for one more ttl, and a
--- completion. Each lease is: holder token permits since ttl pod uid node client hold members slots. The state is: done
--- by result delay latest paused. No key and no slot is granted during `delay`.
+-- completion. No key and no slot is granted during `delay`. The `members` of a holder are names, one on each line.
 -- KEY: object
--- ARGV: the arguments of permit_define, then: within epoch created state leases*
--- REPLY: code next_change_ms epoch owner restored
+-- ARGV: owner labels within delay (field value)* + state (field value)* (+ holders (field value)*)*
+-- REPLY: code next_change_ms
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
 
 --@import finish: finish, next_moment
@@ -17,49 +16,30 @@
 --@import names: lease_key
 --@import pauses: pauses
 --@import permits: in_use, lifecycle, object_for
+--@import records: FIELDS, records
 --@import requests: leave_queue
---@import restore: restore
+--@import restore: read_lost, restore
 --@import retries: recall
-
-local ROW = 12
-
--- Returns the state to restore. All arguments are checked before the first write.
-local function read_arguments()
-  local lost = {
-    spec = lifecycle.read_spec(), within = ARGV[13], epoch = text(whole(14, 'epoch', 0)),
-    created = text(whole(15, 'created', 0)), done = whole(16, 'done', 0), executor = ARGV[17], result = ARGV[18],
-    delay = whole(19, 'delay', 0), latest = ARGV[20], paused = ARGV[21], leases = {},
-  }
-  lost.spec.owner = ARGV[1]
-  for i = 22, #ARGV, ROW do
-    lost.leases[#lost.leases + 1] = {
-      holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
-      since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
-      node = ARGV[i + 7], client = ARGV[i + 8], hold = whole(i + 9, 'hold', 0, 1) == 1, members = ARGV[i + 10],
-      slots = ARGV[i + 11] ~= '' and ARGV[i + 11],
-    }
-  end
-  return lost
-end
 
 -- True if the holder, or one of its members, released the lease while the object was missing; that left a tombstone.
 local function was_released(object, lease, member)
+  local since = tonumber(lease.since)
   if not member then
-    return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= lease.since
+    return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= since
   end
-  return membership.left_at(object, lease.holder, member) >= lease.since
-    or membership.left_at(object, lease.holder, client_of(member)) >= lease.since
+  return membership.left_at(object, lease.holder, member) >= since
+    or membership.left_at(object, lease.holder, client_of(member)) >= since
 end
 
 -- True if a lease is still in use. A shared one gets the list of its members that are `left`.
 local function is_in_use(object, lease)
   if was_released(object, lease) then
     return false
-  elseif lease.members == '' and not lease.hold then
+  elseif not lease.members and not lease.hold then
     return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
   end
-  lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, '', '', '', '' -- a shared lease names no pod
-  for member in string.gmatch(lease.members, '[^\n]+') do
+  lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, nil, nil, nil, nil -- a shared lease names no pod
+  for member in string.gmatch(lease.members or '', '[^\n]+') do
     if #lease.left == MEMBERS_LIMIT then
       break
     end
@@ -78,70 +58,64 @@ local function call_off_wait(object, lease)
 end
 
 local function bring_back(object, lease)
-  local moment, twin = moment_after(lease.ttl), lease_key(object, lease.holder)
+  local moment, twin = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
   call_off_wait(object, lease)
   add_lease(object, lease.holder, moment)
-  if lease.permits ~= 1 then
-    set_permits(object, lease.holder, lease.permits, 1)
+  if lease.permits ~= '1' then
+    set_permits(object, lease.holder, tonumber(lease.permits), 1)
+  end
+  local fields = {request = '', shared = lease.left and '1'}
+  for _, field in ipairs(FIELDS.holder) do
+    fields[field] = lease[field]
   end
   local pod, uid = pod_fields(lease.holder)
+  fields.holder, fields.pod, fields.uid = nil, nil, nil
+  fields[pod], fields[uid], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
   call('UNLINK', twin)
-  call('HSET', twin, 'token', text(lease.token), 'permits', text(lease.permits), 'since', text(lease.since), 'ttl',
-    text(lease.ttl), 'request', '', pod, lease.pod, uid, lease.uid, 'node', lease.node)
-  if lease.client ~= '' then
-    call('HSET', twin, 'client', lease.client)
-  end
-  if lease.slots then
-    call('HSET', twin, 'slots', lease.slots)
-  end
+  records.write(twin, fields)
   for _, member in ipairs(lease.left or {}) do
-    call('HSET', twin, 'shared', '1', MEMBER .. member, end_of(moment))
+    call('HSET', twin, MEMBER .. member, end_of(moment))
   end
   if lease.hold then
-    call('HSET', twin, 'shared', '1', 'hold', '1')
     holds.note(object, lease.holder, NOW)
   end
   if moment ~= math.huge then
     call('PEXPIREAT', twin, text(moment))
   end
-  object.token = math.max(object.token, lease.token)
+  object.token = math.max(object.token, tonumber(lease.token))
 end
 
 -- Fills the window of an object that counts starts: it is not known how many it had.
 local function fill_window(object)
   bring_back(object, {
-    holder = 'before the loss', token = object.token, permits = object.permits, since = NOW, ttl = object.window,
-    pod = '', uid = '', node = '', client = '',
+    holder = 'before the loss', token = text(object.token), permits = text(object.permits), since = text(NOW),
+    ttl = text(object.window),
   })
 end
 
--- Restores the object and returns how many leases it got back.
 local function revive(object, lost)
   lifecycle.begin_epoch(object)
   lifecycle.end_ttls(object)
-  object.epoch = lost.epoch
+  object.epoch = lost.state.epoch
   keys.list_restored(object, lost.spec, lost.within)
   lifecycle.write_spec(object, lost.spec)
-  call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
+  pauses.begin(object, lost.state.paused)
+  lost.state.paused = nil -- it may have ended meanwhile
+  if lost.state.done then
+    object.done, lost.state.sealed, lost.state.result = lost.state.done, '', lost.state.result or ''
+  end
+  records.write(object.meta, lost.state)
   local delay = math.max(lost.delay, object.keyed and object.window or 0)
-  pauses.begin(object, lost.paused)
   if delay > 0 and object.slots then
     pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
   elseif delay > 0 then
     set(object, 'resumes', text(NOW + delay))
   end
-  if lost.latest ~= '' then
-    set(object, 'latest', lost.latest)
-  end
   if object.window and object.permits > 0 then
     fill_window(object)
   end
-  if lost.done > 0 then
-    object.done = text(lost.done)
-    call('HSET', object.meta, 'done', object.done, 'executor', lost.executor, 'sealed', '', 'result', lost.result)
-  end
   local restored = 0
-  for _, lease in ipairs(lost.leases) do
+  for _, lease in ipairs(lost.lists.holders or {}) do
     if is_in_use(object, lease) then
       bring_back(object, lease)
       restored = restored + 1
@@ -149,15 +123,19 @@ local function revive(object, lost)
   end
   set(object, 'token', text(object.token))
   record(object, 'restored', '', '', text(in_use(object)), text(restored) .. ' leases, for ' .. lost.spec.owner)
-  return restored
 end
 
 operation('permit_import', GROWS, function()
-  local lost = read_arguments()
-  local object, restored = object_for(), 0
+  local lost = read_lost()
+  for _, lease in ipairs(lost.lists.holders or {}) do
+    if not (lease.holder and lease.token and lease.since and lease.ttl) or (lease.permits or '0') == '0' then
+      error('KONDUCTOR a lease must have a holder, a token, a start, a ttl and permits')
+    end
+  end
+  local object = object_for()
   if not object.epoch and not lifecycle.drop_leases(object) then
     return {UNFINISHED, 0}
   end
-  local code = restore(object, tonumber(lost.epoch), function() restored = revive(object, lost) end, finish)
-  return {code, until_moment(next_moment(object)), object.epoch or '', lost.spec.owner, restored}
+  local code = restore(object, lost, revive, finish)
+  return {code, until_moment(next_moment(object))}
 end)

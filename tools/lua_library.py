@@ -5,7 +5,8 @@
 `--@import names: a, b` takes them from `lib/names.lua`. Both run when the library is loaded, and cost a call nothing.
 
 The durations that functions need are put in front, and the names of reply codes, such as GRANTED, are replaced by the
-codes. So `values.durations` and `storage.reply_codes` stay their only sources.
+codes. So `values.durations` and `storage.reply_codes` stay their only sources. A line `--@fields` is replaced by the
+names of the models' fields in Redis, which `lua/lib/records.lua` describes.
 
 The library's name has a hash of its code, and its functions' names begin with it. Versions stand side by side in Redis,
 and each client calls the functions it was built with.
@@ -19,6 +20,9 @@ import textwrap
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from konductor_core import models
+from konductor_core.models.base import Model, shape_of
+from konductor_core.models.storing import stored_fields
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 
@@ -84,10 +88,34 @@ def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:
     constants = "".join(f"local {name} = {getattr(durations, name)}\n" for name in _DURATIONS)
     exported: dict[str, list[str]] = {}
     code = _INCLUDE.sub(lambda line: _text(files, line[2], exported, is_prelude=line[1] == "prelude"), files[CONTENTS])
+    code = code.replace("--@fields\n", _fields())
     code = f"{constants}local lib = {{}}\n{_COMMENT.sub('', code)}"
     code = _CODE.sub(lambda name: f"'{Code[name[0]]}'", _INDENTATION.sub("", code))
     name = f"konductor_{hashlib.sha256(code.encode()).hexdigest()[:10]}"
     return name, f"#!lua name={name}\nlocal LIBRARY = '{name}'\n{code}"
+
+
+def _fields() -> str:
+    """Return the Lua tables `FIELDS` and `IS_NUMBER`."""
+    groups: dict[str, list[type[Model]]] = {"holder": [models.Holder], "arrival": [models.Arrival, models.Member]}
+    for kind, status in models.STATUSES.items():
+        mechanism = "permit" if issubclass(status, models.PermitStatus) else kind.key
+        groups.setdefault(f"{mechanism}_spec", []).append(models.SPECS[kind])
+        groups.setdefault(f"{mechanism}_state", []).append(status)
+    lists, numbers = [], set()
+    for group, members in groups.items():
+        names: set[str] = set()
+        for model in members:
+            names.update(getattr(model, "_derived", ()))
+            for name, stored in stored_fields(model).items():
+                if not stored.is_written:
+                    continue
+                names.add(name)
+                if shape_of(stored.field).form in {"integer", "duration", "time"}:
+                    numbers.add(name)
+        lists.append(f"{group} = {{{', '.join(map(repr, sorted(names)))}}},\n")
+    flags = ", ".join(f"[{name!r}]=true" for name in sorted(numbers))
+    return f"local FIELDS = {{\n{''.join(lists)}}}\n{_filled(f'local IS_NUMBER = {{{flags}}}')}\n"
 
 
 def _text(files: Mapping[str, str], name: str, exported: dict[str, list[str]], *, is_prelude: bool) -> str:

@@ -23,6 +23,7 @@ from konductor_core.models.base import (
 )
 from konductor_core.models.failures import Failure, OnFailure, failure_list, failure_policy
 from konductor_core.models.objects import Listener, Missing, Named, Status, named
+from konductor_core.models.storing import restored, stored
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -47,11 +48,13 @@ class BarrierSpec(Spec):
 
     expected: int = field(metadata=count("The number of distinct arrivals the barrier waits for.", minimum=1))
     quorum: int | None = field(
-        default=None, metadata=count("Open early, after this many arrivals; at most expected.", minimum=1)
+        default=None,
+        metadata=count("Open early, after this many arrivals; at most expected.", minimum=1) | stored(unset="0"),
     )
     timeout_ms: int | None = field(
         default=None,
-        metadata=duration("The barrier fails if it is not open this long after it was created or reset.", minimum_ms=1),
+        metadata=duration("The barrier fails if it is not open this long after it was created or reset.", minimum_ms=1)
+        | stored(unset="0"),
     )
     cyclic: bool = field(default=False, metadata=flag("Start the next cycle each time the barrier opens."))
     on_failure: OnFailure = field(default="Wait", kw_only=True, metadata=failure_policy())
@@ -82,9 +85,9 @@ class BarrierSpec(Spec):
 class Arrival(Named, Model):
     """One distinct arrival."""
 
-    id: str = field(metadata=text("The arrival ID."))
-    at_ms: int = field(metadata=moment("The time of the arrival."))
-    name: str = field(default="", metadata=named())
+    id: str = field(metadata=text("The arrival ID.") | restored())
+    at_ms: int = field(metadata=moment("The time of the arrival.") | restored())
+    name: str = field(default="", metadata=named() | restored())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,17 +101,27 @@ class BarrierStatus(Status):
         Column("Phase", ".status.phase"),
     )
 
-    phase: BarrierPhase = field(metadata=choice("The phase of the barrier.", "Waiting", "Open", "Failed"))
+    phase: BarrierPhase = field(metadata=choice("The phase of the barrier.", "Waiting", "Open", "Failed") | restored())
     arrived: int = field(metadata=count("The number of arrivals; if cyclic, in the current cycle."))
     spec: BarrierSpec = field(metadata=nested_spec())
     waiting: int = field(metadata=count("The number of waiters."))
-    cycle: int | None = field(default=None, metadata=count("The current cycle."))
-    last_opened_cycle: int | None = field(default=None, metadata=count("The last cycle that opened."))
-    deadline_ms: int | None = field(default=None, metadata=moment("The time at which it fails unless it is open."))
-    opened_ms: int | None = field(default=None, metadata=moment("The time at which it opened.", name="openedAt"))
-    failed_ms: int | None = field(default=None, metadata=moment("The time at which it failed.", name="failedAt"))
-    reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True))
-    reopened_ms: int | None = field(default=None, metadata=moment("The time of its last reopening.", name="reopenedAt"))
+    cycle: int | None = field(default=None, metadata=count("The current cycle.") | restored())
+    last_opened_cycle: int | None = field(
+        default=None, metadata=count("The last cycle that opened.") | stored("lastcycle")
+    )
+    deadline_ms: int | None = field(
+        default=None, metadata=moment("The time at which it fails unless it is open.") | restored()
+    )
+    opened_ms: int | None = field(
+        default=None, metadata=moment("The time at which it opened.", name="openedAt") | restored()
+    )
+    failed_ms: int | None = field(
+        default=None, metadata=moment("The time at which it failed.", name="failedAt") | restored()
+    )
+    reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True) | restored())
+    reopened_ms: int | None = field(
+        default=None, metadata=moment("The time of its last reopening.", name="reopenedAt") | restored()
+    )
     arrivals_total: int = field(metadata=count("The number of arrivals, listed or not."))
     arrivals: tuple[Arrival, ...] = field(default=(), metadata=items("The arrivals.", Arrival))
     missing: tuple[Missing, ...] = field(

@@ -1,7 +1,7 @@
 """The base of all models: fields that describe themselves, and specs read from manifests.
 
 A model is a frozen dataclass whose fields carry a `Shape` in their metadata. The shapes are the one source of the JSON
-that koncli prints, of the checks on manifests, and of the schemas of the custom resources.
+that koncli prints, of the checks on manifests, of the schemas of the custom resources, and of what Redis stores.
 
 In Python a field is `max_bypass_ms`, in milliseconds; in JSON it is `maxBypass`, a Go-style duration, and a moment is
 RFC 3339 text.
@@ -319,6 +319,8 @@ class Spec(Checked):
 
     kind: ClassVar[Kind]
     about: ClassVar[str]
+    _derived: ClassVar[tuple[str, ...]] = ()
+    """Attributes that Redis stores with the fields."""
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule("!has(self.keyTTL) || self.keyed", "keyTTL is for keyed objects only: set keyed, or leave keyTTL out"),
     )

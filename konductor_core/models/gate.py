@@ -27,6 +27,7 @@ from konductor_core.models.base import (
     text,
 )
 from konductor_core.models.objects import Listener, Status
+from konductor_core.models.storing import json_list, restored, stored
 from konductor_core.values.durations import UNATTENDED_AFTER
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_key, join_key, split_key
@@ -245,15 +246,23 @@ class GateSpec(Spec):
 
     kind: ClassVar[Kind] = Kind.GATE
     about: ClassVar[str] = "Opens when all of its conditions are met. Any number of pods can wait for it."
+    _derived: ClassVar[tuple[str, ...]] = ("total",)
 
     conditions: tuple[Condition, ...] = field(
         default=(),
-        metadata=parts("The conditions. The gate opens when all are met at the same time.", Condition, CONDITIONS_MAX),
+        metadata=parts("The conditions. The gate opens when all are met at the same time.", Condition, CONDITIONS_MAX)
+        | stored(codec=json_list(Condition)),
     )
     timeout_ms: int | None = field(
         default=None,
-        metadata=duration("The gate fails if it is not open this long after it was created or reset.", minimum_ms=1),
+        metadata=duration("The gate fails if it is not open this long after it was created or reset.", minimum_ms=1)
+        | stored(unset="0"),
     )
+
+    @property
+    def total(self) -> int:
+        """The number of conditions."""
+        return len(self.conditions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -285,26 +294,34 @@ class GateStatus(Status):
         Column("Phase", ".status.phase"),
     )
 
-    phase: GatePhase = field(metadata=choice("The phase of the gate.", "Waiting", "Open", "Closed", "Failed"))
-    met: int = field(metadata=count("The number of conditions met at the last evaluation."))
+    phase: GatePhase = field(
+        metadata=choice("The phase of the gate.", "Waiting", "Open", "Closed", "Failed") | restored()
+    )
+    met: int = field(metadata=count("The number of conditions met at the last evaluation.") | restored())
     total: int = field(metadata=count("The number of conditions."))
     spec: GateSpec = field(metadata=nested_spec())
     verdict: GateVerdict = field(
         metadata=choice("The result of the conditions, regardless of a manual override.", "Waiting", "Open", "Failed")
+        | restored()
     )
     override: GateOverride | None = field(
-        default=None, metadata=choice("The manual override; absent if the conditions decide.", "Open", "Closed")
+        default=None,
+        metadata=choice("The manual override; absent if the conditions decide.", "Open", "Closed") | restored(),
     )
     waiting: int = field(metadata=count("The number of waiters."))
     deadline_ms: int | None = field(default=None, metadata=moment("The time at which it fails unless it is open."))
     opened_ms: int | None = field(
-        default=None, metadata=moment("The time at which its conditions were met.", name="openedAt")
+        default=None, metadata=moment("The time at which its conditions were met.", name="openedAt") | restored()
     )
-    failed_ms: int | None = field(default=None, metadata=moment("The time at which it failed.", name="failedAt"))
+    failed_ms: int | None = field(
+        default=None, metadata=moment("The time at which it failed.", name="failedAt") | restored()
+    )
     reason: str | None = field(
-        default=None, metadata=text("The unmet conditions, or the reason of the failure.", sparse=True)
+        default=None, metadata=text("The unmet conditions, or the reason of the failure.", sparse=True) | restored()
     )
-    checks: tuple[Check, ...] = field(default=(), metadata=items("The state of each condition.", Check))
+    checks: tuple[Check, ...] = field(
+        default=(), metadata=items("The state of each condition.", Check) | restored(codec=json_list(Check))
+    )
     evaluated_ms: int | None = field(
         default=None, metadata=moment("The time of the last evaluation.", name="evaluatedAt")
     )

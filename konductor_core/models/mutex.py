@@ -7,6 +7,7 @@ from typing import Any, ClassVar, Literal, get_args
 
 from konductor_core.models.base import Column, choice, moment, nested_spec, text
 from konductor_core.models.permits import LockSpec, PermitStatus
+from konductor_core.models.storing import stored
 from konductor_core.values.identity import Kind
 
 __all__ = ["MutexPhase", "MutexSpec", "MutexStatus", "OnConflict"]
@@ -30,7 +31,8 @@ class MutexSpec(LockSpec):
             "once. With KeepNewest it waits, and ends all older waiters. With Replace it also asks the holder to stop.",
             *get_args(OnConflict),
             sparse=True,
-        ),
+        )
+        | stored("conflict"),
     )
 
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from konductor_core.models.base import Column, Model, count, internal, mapping, moment, slot_names, text
+from konductor_core.models.storing import restored
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
@@ -31,11 +32,11 @@ class Status(Model):
     key: str = field(default="", metadata=text("For a keyed object, the key that this status describes.", sparse=True))
     namespace: str = field(metadata=text("Namespace of the object."))
     epoch: str = field(
-        metadata=text("The epoch of the object. A new epoch starts with nothing held and nothing arrived.")
+        metadata=text("The epoch of the object. A new epoch starts with nothing held and nothing arrived.") | restored()
     )
     owner: str = field(metadata=text("The owner: cr/<uid> for a custom resource, cr/inherited, or cli."))
     labels: Mapping[str, str] = field(default_factory=dict, metadata=mapping("Labels of the object."))
-    created_ms: int = field(metadata=moment("The time at which this epoch began.", name="createdAt"))
+    created_ms: int = field(metadata=moment("The time at which this epoch began.", name="createdAt") | restored())
     now_ms: int = field(metadata=moment("The server's time of this snapshot.", name="observedAt"))
     next_change_ms: int = field(metadata=internal())
 

@@ -8,6 +8,7 @@ from typing import Any, ClassVar, Literal
 from konductor_core.models.base import Column, count, items, moment, nested_spec, text
 from konductor_core.models.objects import Listener
 from konductor_core.models.permits import LockSpec, PermitStatus
+from konductor_core.models.storing import restored, stored
 from konductor_core.values.identity import Kind
 
 __all__ = ["OncePhase", "OnceSpec", "OnceStatus"]
@@ -34,12 +35,20 @@ class OnceStatus(PermitStatus):
     )
 
     spec: OnceSpec = field(metadata=nested_spec())
-    completed_by: str | None = field(default=None, metadata=text("The runner that completed it.", sparse=True))
-    done_ms: int | None = field(default=None, metadata=moment("The time of the completion.", name="doneAt"))
-    result: str | None = field(default=None, metadata=text("The result that the runner reported.", sparse=True))
+    completed_by: str | None = field(
+        default=None, metadata=text("The runner that completed it.", sparse=True) | restored("executor")
+    )
+    done_ms: int | None = field(
+        default=None, metadata=moment("The time of the completion.", name="doneAt") | restored()
+    )
+    result: str | None = field(
+        default=None, metadata=text("The result that the runner reported.", sparse=True) | restored()
+    )
     failures: int = field(default=0, metadata=count("The number of failed runs."))
     failed_ms: int | None = field(default=None, metadata=moment("The time of the last failure.", name="failedAt"))
-    failed_by: str | None = field(default=None, metadata=text("The runner that failed last.", sparse=True))
+    failed_by: str | None = field(
+        default=None, metadata=text("The runner that failed last.", sparse=True) | stored("failer")
+    )
     reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True))
     listening: int = field(default=0, metadata=count("The number of waiters that would not run it themselves."))
     listeners: tuple[Listener, ...] = field(default=(), metadata=items("Waiters that do not run it.", Listener))

@@ -21,6 +21,7 @@ from konductor_core.models.base import (
 )
 from konductor_core.models.objects import Status
 from konductor_core.models.pauses import Pause
+from konductor_core.models.storing import restored, stored
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.names import PRIORITY_MAX
 
@@ -45,11 +46,14 @@ class LockSpec(Spec):
 
     permits: ClassVar[int] = 1
     policy: ClassVar[Policy] = "Strict"
+    _derived: ClassVar[tuple[str, ...]] = ("permits", "policy")
 
     ttl_ms: int = field(
         default=DEFAULT_TTL, metadata=duration("The TTL of a lease unless it is renewed; 0 means until it is released.")
     )
-    max_bypass_ms: int = field(default=MAX_BYPASS, kw_only=True, metadata=limit(ABOUT_MAX_BYPASS, sparse=True))
+    max_bypass_ms: int = field(
+        default=MAX_BYPASS, kw_only=True, metadata=limit(ABOUT_MAX_BYPASS, sparse=True) | stored("bypass")
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,32 +70,39 @@ class LeaseMember(Model):
 class Holder(Model):
     """One lease. An `expires_ms` of None never expires. A `pending` one is not confirmed by its waiter yet."""
 
-    holder: str = field(metadata=text("The name of the holder."))
+    holder: str = field(metadata=text("The name of the holder.") | restored())
     mode: str = field(default="", metadata=text("The mode of an RWMutex: read or write.", sparse=True))
-    permits: int = field(metadata=count("The number of permits.", minimum=1))
-    slots: tuple[str, ...] = field(default=(), metadata=slot_names("The names of its permits, if they have names."))
-    token: int = field(metadata=count("The fencing token of the grant.", maximum=2**53 - 1))
-    since_ms: int = field(metadata=moment("The start time."))
+    permits: int = field(metadata=count("The number of permits.", minimum=1) | restored())
+    slots: tuple[str, ...] = field(
+        default=(), metadata=slot_names("The names of its permits, if they have names.") | restored()
+    )
+    token: int = field(metadata=count("The fencing token of the grant.", maximum=2**53 - 1) | restored())
+    since_ms: int = field(metadata=moment("The start time.") | restored())
     expires_ms: int | None = field(
         default=None, metadata=moment("The time at which it expires unless renewed; absent if it never does.")
     )
-    ttl_ms: int | None = field(default=None, metadata=duration("The TTL of a renewal; 0s if it needs none."))
-    pod: str = field(default="", metadata=text("The pod, where known.", sparse=True))
+    ttl_ms: int | None = field(
+        default=None, metadata=duration("The TTL of a renewal; 0s if it needs none.") | restored()
+    )
+    pod: str = field(default="", metadata=text("The pod, where known.", sparse=True) | restored())
     namespace: str = field(default="", metadata=text("The namespace of the pod, if it is another.", sparse=True))
-    uid: str = field(default="", metadata=text("The uid of the pod.", sparse=True))
-    node: str = field(default="", metadata=text("The node of the pod.", sparse=True))
+    uid: str = field(default="", metadata=text("The uid of the pod.", sparse=True) | restored())
+    node: str = field(default="", metadata=text("The node of the pod.", sparse=True) | restored())
     within: str = field(
         default="", metadata=text("Outside pods, the holder of the enclosing koncli exec.", sparse=True)
     )
     pending: bool = field(
-        default=False, metadata=flag("Granted to a waiter that has not confirmed it yet.", sparse=True)
+        default=False,
+        metadata=flag("Granted to a waiter that has not confirmed it yet.", sparse=True) | stored("claim"),
     )
-    client: str = field(default="", metadata=text("The ID of the client that holds the lease.", sparse=True))
+    client: str = field(
+        default="", metadata=text("The ID of the client that holds the lease.", sparse=True) | restored()
+    )
     members: tuple[LeaseMember, ...] = field(
         default=(), metadata=items("The pods and clients that share the lease.", LeaseMember, sparse=True)
     )
     hold: bool = field(
-        default=False, metadata=flag("True if konductor.io/hold-until keeps it between pods.", sparse=True)
+        default=False, metadata=flag("True if konductor.io/hold-until keeps it between pods.", sparse=True) | restored()
     )
     superseded_by: str = field(default="", metadata=text("The newer holder that has asked it to stop.", sparse=True))
 

@@ -21,9 +21,10 @@ from konductor_core.models.base import (
     text,
 )
 from konductor_core.models.permits import ABOUT_MAX_BYPASS, PermitStatus, Policy
+from konductor_core.models.storing import Codec, stored
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.identity import Kind
-from konductor_core.values.names import COUNT_MAX, check_key, join_key
+from konductor_core.values.names import COUNT_MAX, check_key, join_key, unescaped
 
 __all__ = ["Override", "SemaphorePhase", "SemaphoreSpec", "SemaphoreStatus"]
 
@@ -68,6 +69,15 @@ class Override(Checked):
         return f"{join_key('', self.key)[1:]}={self.permits}"
 
 
+def _parse_overrides(words: str) -> tuple[Override, ...]:
+    pairs = (word.rpartition("=") for word in words.split())
+    return tuple(Override(unescaped(key), int(permits)) for key, _, permits in pairs)
+
+
+# A space also comes before the first, because the functions search for ` key=`.
+_OVERRIDES: Final = Codec(lambda overrides: "".join(f" {override}" for override in overrides), _parse_overrides)
+
+
 @dataclass(frozen=True, slots=True)
 class SemaphoreSpec(Spec):
     """The spec of a semaphore. Without permits it grants nothing. With a `ttl_ms` of 0 leases never expire.
@@ -102,7 +112,7 @@ class SemaphoreSpec(Spec):
             "Backfill",
         ),
     )
-    max_bypass_ms: int = field(default=MAX_BYPASS, metadata=limit(ABOUT_MAX_BYPASS))
+    max_bypass_ms: int = field(default=MAX_BYPASS, metadata=limit(ABOUT_MAX_BYPASS) | stored("bypass"))
     window_ms: int | None = field(
         default=None,
         metadata=duration(
@@ -116,7 +126,8 @@ class SemaphoreSpec(Spec):
         metadata=count(
             "The most permits that one namespace uses. Its further requests wait, and those of others pass them.",
             minimum=1,
-        ),
+        )
+        | stored("cap"),
     )
     slots: tuple[str, ...] = field(
         default=(),
@@ -124,7 +135,8 @@ class SemaphoreSpec(Spec):
     )
     overrides: tuple[Override, ...] = field(
         default=(),
-        metadata=parts("Other numbers of permits for single keys.", Override, OVERRIDES_MAX, unique="key"),
+        metadata=parts("Other numbers of permits for single keys.", Override, OVERRIDES_MAX, unique="key")
+        | stored(codec=_OVERRIDES),
     )
 
     def _cross_check(self) -> None:

@@ -20,6 +20,7 @@ from konductor_core.models.base import (
 )
 from konductor_core.models.failures import Failure, OnFailure, failure_list, failure_policy
 from konductor_core.models.objects import Listener, Missing, Named, Status, named
+from konductor_core.models.storing import restored
 from konductor_core.values.durations import DURATION_PATTERN
 from konductor_core.values.identity import Kind
 
@@ -54,9 +55,9 @@ class WaitGroupSpec(Spec):
 class Member(Named, Model):
     """A named member."""
 
-    id: str = field(metadata=text("The ID of the member."))
-    at_ms: int = field(metadata=moment("The time at which it was added, or was done."))
-    name: str = field(default="", metadata=named())
+    id: str = field(metadata=text("The ID of the member.") | restored())
+    at_ms: int = field(metadata=moment("The time at which it was added, or was done.") | restored())
+    name: str = field(default="", metadata=named() | restored())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,13 +83,21 @@ class WaitGroupStatus(Status):
     counter: int = field(metadata=count("The number of members that are not done."))
     spec: WaitGroupSpec = field(metadata=nested_spec())
     waiting: int = field(metadata=count("The number of waiters."))
-    added: int = field(metadata=count("The number of members added so far."))
-    anonymous: int = field(metadata=count("The number of unnamed members that are not done."))
-    round: int = field(metadata=count("The current round, or the last one if it has ended.", minimum=1))
-    done_ms: int | None = field(default=None, metadata=moment("The time at which the last round ended.", name="doneAt"))
-    failed_ms: int | None = field(default=None, metadata=moment("The time at which it failed.", name="failedAt"))
-    reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True))
-    reopened_ms: int | None = field(default=None, metadata=moment("The time of its last reopening.", name="reopenedAt"))
+    added: int = field(metadata=count("The number of members added so far.") | restored())
+    anonymous: int = field(metadata=count("The number of unnamed members that are not done.") | restored())
+    round: int = field(
+        metadata=count("The current round, or the last one if it has ended.", minimum=1) | restored("cycle")
+    )
+    done_ms: int | None = field(
+        default=None, metadata=moment("The time at which the last round ended.", name="doneAt") | restored()
+    )
+    failed_ms: int | None = field(
+        default=None, metadata=moment("The time at which it failed.", name="failedAt") | restored()
+    )
+    reason: str | None = field(default=None, metadata=text("The reason of the failure.", sparse=True) | restored())
+    reopened_ms: int | None = field(
+        default=None, metadata=moment("The time of its last reopening.", name="reopenedAt") | restored()
+    )
     finished: tuple[Member, ...] = field(
         default=(), metadata=items("The named members that are done.", Member, sparse=True)
     )

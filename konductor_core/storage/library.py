@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_155459117f"
+NAME: Final = "konductor_b8fed14f11"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

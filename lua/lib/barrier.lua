@@ -7,7 +7,8 @@
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
 --@import notes: notes
---@export BARRIER, add_arrival, advance, arrived, begin_epoch, deadline, is_cyclic, open_if_complete, progress
+--@import records: FIELDS
+--@export BARRIER, add_arrival, advance, arrived, deadline, is_cyclic, open_if_complete, progress
 --@export resume_deadline, set_deadline, target
 
 local CYCLES_LIMIT = 10000
@@ -130,7 +131,7 @@ local function begin_epoch(object)
 end
 
 local BARRIER = latch_kind{
-  fields = {'expected', 'quorum', 'timeout', 'cyclic', 'onfailure'},
+  fields = FIELDS.barrier_spec,
   begin = begin_epoch,
   deadline = deadline,
   -- Arrivals of a cyclic barrier are counted differently, so a change of `cyclic` starts a new epoch.

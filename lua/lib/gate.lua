@@ -4,7 +4,8 @@
 --@import latch: begin_life, change, is_whole, number, tell
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
---@export GATE, advance, ask, begin_epoch, deadline, decide, set_deadline, settle
+--@import records: FIELDS
+--@export GATE, advance, ask, deadline, decide, set_deadline, settle
 
 local EVALUATION_REST = 1000
 
@@ -91,7 +92,8 @@ local function ask(object)
 end
 
 local GATE = latch_kind{
-  fields = {'conditions', 'total', 'timeout'},
+  fields = FIELDS.gate_spec,
+  advance = advance,
   begin = begin_epoch,
   deadline = deadline,
   restarts = function() return false end,

@@ -4,6 +4,7 @@
 --@import journal: broadcast, set, wake
 --@import key_lists: key_lists
 --@import names: awaited_key, index_key, meta_of, split_id
+--@import records: records
 --@export MAKES, MENTIONS, USES, keys
 
 -- What a call does with the object that it names: the first one that `MAKES` a key creates it, any other `USES` it.
@@ -14,12 +15,6 @@ local keys = {}
 
 do
   local FIRST_WAITERS = 3
-
-  -- Returns the argument that says how long a key is kept after its last use; nil for an object that is not keyed.
-  function keys.ttl_argument(i)
-    local ttl = whole(i, 'keyttl', 0)
-    return ttl > 0 and text(ttl) or nil
-  end
 
   -- Refuses a call before its first write, with a word that clients translate.
   local function refuse(word, id)
@@ -79,12 +74,7 @@ do
   -- Returns the spec that a key gets from its parent, with its version. While nothing is granted, because Redis has
   -- lost leases, the copy belongs to no version.
   local function inherited_spec(object, fields)
-    local names = {'owner', 'labels', 'keyttl', 'keyed', unpack(fields)}
-    local values = call('HMGET', object.parent, unpack(names))
-    local spec = {}
-    for i, name in ipairs(names) do
-      spec[name] = values[i] or nil
-    end
+    local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
     spec.permits = spec.permits and object.inherited.permits
     if spec.permits and object.resumes then
       spec.permits, spec.keyed = '0', no_version(spec.keyed)

@@ -5,8 +5,20 @@
 --@import latch: change, finish, latch
 --@import names: index_key
 --@import ownership: is_foreign, is_successor
+--@import records: records
+--@import restore: read_lost, restore
 --@import retries: recall, remember
---@export define, latch_for, latch_kind, reset, revive_latch
+--@export define, import, latch_for, latch_kind, reset
+
+-- Adds the fields that a spec leaves out, as empty ones. Only keyed objects have a `keyttl` at all.
+local function complete(spec, kind)
+  for _, field in ipairs(kind.fields) do
+    if field ~= 'keyttl' then
+      spec[field] = spec[field] or ''
+    end
+  end
+  return spec
+end
 
 local function differs(object, spec)
   if keys.changes_keyed(object, spec) then
@@ -61,8 +73,12 @@ local function latch_for(use, kind)
   return object
 end
 
--- Updates the object to `spec`, which includes its labels. Returns the reply.
-local function define(object, owner, spec, kind)
+-- Creates the latch, or updates it to the spec in the arguments. Returns the reply.
+local function define(kind)
+  local owner, spec = ARGV[1], complete(records.read(3), kind)
+  spec.labels = ARGV[2]
+  local object = latch()
+  kind.advance(object)
   local current, epoch = object.state.owner, object.epoch
   local code, event = UPDATED, 'updated'
   if not epoch then
@@ -90,17 +106,26 @@ local function define(object, owner, spec, kind)
   return {code, until_moment(kind.deadline(object)), object.epoch, owner}
 end
 
--- Lists a latch that Redis has lost, with its spec and the epoch it had; `within` is that of its parent, for a key.
-local function revive_latch(object, spec, begin, epoch, created, within)
-  call('PERSIST', object.events)
-  for field, value in pairs(spec) do
-    change(object, field, value)
-  end
-  begin(object)
-  object.epoch = epoch
-  keys.list_restored(object, spec, within)
-  change(object, 'epoch', epoch)
-  change(object, 'created', created)
+-- Restores a latch that Redis has lost, with its spec and the fields of its hash. `revive` adds the rest of its kind,
+-- and returns a count for the history. Returns the reply.
+local function import(kind, revive)
+  local lost = read_lost()
+  local object = latch_for(nil, kind)
+  local code = restore(object, lost, function()
+    call('PERSIST', object.events)
+    for field, value in pairs(complete(lost.spec, kind)) do
+      change(object, field, value)
+    end
+    kind.begin(object)
+    object.epoch = lost.state.epoch
+    keys.list_restored(object, lost.spec, lost.within)
+    for field, value in pairs(lost.state) do
+      change(object, field, value)
+    end
+    record(object, 'restored', '', '', revive(object, lost), 'for ' .. lost.spec.owner)
+    kind.settle(object, lost.spec)
+  end, finish)
+  return {code, until_moment(kind.deadline(object))}
 end
 
 -- Starts a new epoch. Waiters continue to wait for it. Returns the reply.

@@ -6,6 +6,7 @@
 --@import names: acquire_keys, lease_key
 --@import pauses: pauses
 --@import permits: drop_lease, entry_of, lifecycle
+--@import records: FIELDS, records
 --@import requests: leave_queue, order_of, read_request
 --@import retries: next_epoch, recall, remember
 --@import shares: shares
@@ -13,6 +14,7 @@
 
 do
   local BATCH = 500
+  local STATE_OF = {cap = 'several', conflict = 'latest'} -- fields of the hash that go with those of the spec
 
   -- Ends all leases without a message to their holders: their next renewal answers `lost`. Those of keys end with the
   -- epoch, unless they have no end. Returns false if there are more than one call may end; the client then repeats it.
@@ -165,42 +167,18 @@ do
     end
   end
 
-  -- Returns the spec in the arguments of `permit_define` and `permit_import`, without its owner.
-  function lifecycle.read_spec()
-    return {
-      labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
-      bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7), window = lifecycle.optional(8, 'window'),
-      cap = lifecycle.optional(9, 'cap'), conflict = ARGV[10] ~= '' and ARGV[10] or nil,
-      slots = ARGV[11] ~= '' and ARGV[11] or nil, overrides = ARGV[12] ~= '' and ARGV[12] or nil,
-    }
-  end
-
-  -- Returns an argument for a field that a spec may leave out: a number, or nil for 0.
-  function lifecycle.optional(i, name)
-    local number = whole(i, name, 0)
-    return number > 0 and text(number) or nil
-  end
-
   -- Gives the object a spec, which includes its owner and labels.
   function lifecycle.write_spec(object, spec)
-    local fields = {}
-    for field, value in pairs(spec) do
-      fields[#fields + 1], fields[#fields + 2] = field, value
+    records.write(object.meta, spec)
+    local unset = {}
+    for _, field in ipairs(FIELDS.permit_spec) do
+      if not spec[field] then
+        unset[#unset + 1] = field
+        unset[#unset + 1] = STATE_OF[field]
+      end
     end
-    call('HSET', object.meta, unpack(fields))
+    call('HDEL', object.meta, unpack(unset))
     object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
-    if object.window and not spec.window then
-      call('HDEL', object.meta, 'window')
-    end
-    if object.cap and not spec.cap then
-      call('HDEL', object.meta, 'cap', 'several')
-    end
-    if object.conflict and not spec.conflict then
-      call('HDEL', object.meta, 'conflict', 'latest')
-    end
-    if not object.parent and not spec.overrides then
-      call('HDEL', object.meta, 'overrides')
-    end
     slots.define(object, spec.slots)
     object.is_hidden = false
     if (not object.cap) ~= (not spec.cap) then
@@ -212,7 +190,13 @@ do
   end
 
   -- The kind of all objects that grant permits, for `keys.follow`.
-  lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap', 'conflict'}
+  lifecycle.fields = {}
+  for i = 1, #FIELDS.permit_spec do
+    local field = FIELDS.permit_spec[i]
+    if field ~= 'overrides' and field ~= 'slots' then -- keys have neither
+      lifecycle.fields[#lifecycle.fields + 1] = field
+    end
+  end
   lifecycle.update = lifecycle.write_spec
 
   function lifecycle.create(object, spec)

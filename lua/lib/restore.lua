@@ -1,15 +1,28 @@
 -- Restores objects that Redis has lost: only where none exists, and if no epoch has ended since.
 
 --@import journal: broadcast
+--@import records: records
 --@import retries: recall
---@export restore
+--@export read_lost, restore
+
+-- Returns the arguments of an import: the `spec` with owner and labels, the fields of the hash as `state`, and the
+-- `lists`. `within` is the epoch of a key's parent. All is checked before the first write.
+local function read_lost()
+  local spec, lists = records.read(5)
+  spec.owner, spec.labels = ARGV[1], ARGV[2]
+  local state = lists.state[1]
+  if not string.match(state.epoch, '^%d+$') then
+    error('KONDUCTOR argument epoch must be a whole number, got ' .. state.epoch)
+  end
+  return {spec = spec, within = ARGV[3], delay = whole(4, 'delay', 0), state = state, lists = lists}
+end
 
 -- `conclude` is `finish` of the mechanism. Returns the code of the reply.
-local function restore(object, epoch, revive, conclude)
+local function restore(object, lost, revive, conclude)
   local ended = tonumber(recall(object, 'last-epoch') or '') or 0
-  local is_lost = not object.epoch and ended < epoch
+  local is_lost = not object.epoch and ended < tonumber(lost.state.epoch)
   if is_lost then
-    revive()
+    revive(object, lost)
   end
   conclude(object)
   if is_lost then

@@ -8,8 +8,9 @@
 --@import latch_lifecycle: latch_for, latch_kind
 --@import listeners: end_waits
 --@import participants: participants
+--@import records: FIELDS
 --@import retries: remember
---@export WAITGROUP, begin_epoch, begin_round, change_counter, counter, end_round, progress, repeated
+--@export WAITGROUP, begin_round, change_counter, counter, end_round, progress, repeated
 
 -- A wait group has no deadline.
 local function deadline()
@@ -56,7 +57,7 @@ local function progress(object)
 end
 
 local WAITGROUP = latch_kind{
-  fields = {'onfailure'},
+  fields = FIELDS.waitgroup_spec,
   begin = begin_epoch,
   deadline = deadline,
   restarts = function() return false end,

@@ -8,15 +8,10 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AlreadyDone, LeaseLost
+from konductor_core.controller.objects.restore import recover
 from konductor_core.flows.maintenance import restore as recovery
-from konductor_core.flows.maintenance.restore import (
-    RecoveredBarrier,
-    RecoveredGate,
-    RecoveredLease,
-    RecoveredPermits,
-    RecoveredWaitGroup,
-)
-from konductor_core.models import BarrierSpec, BarrierStatus, GateStatus, SemaphoreSpec, SemaphoreStatus
+from konductor_core.flows.maintenance.restore import RecoveredState
+from konductor_core.models import BarrierSpec, GateStatus, SemaphoreSpec
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from tests.support.looking import look
@@ -29,39 +24,17 @@ OWNER = "cr/uid-1"
 SECOND = 1_000
 
 
-def remains(status: SemaphoreStatus) -> RecoveredPermits:
-    """Return what a status tells of a semaphore."""
-    leases = tuple(
-        RecoveredLease(
-            each.holder,
-            each.token,
-            each.permits,
-            each.since_ms,
-            each.ttl_ms or 0,
-            each.pod,
-            each.uid,
-            client=each.client,
-        )
-        for each in status.holders
-    )
-    return RecoveredPermits(status.epoch, status.created_ms, leases)
+def remains(status):
+    """Return what a status tells of its object."""
+    return recover(status.to_dict(), status.spec)[0]
 
 
-def restore(bench: Bench, spec: SemaphoreSpec, what: RecoveredPermits) -> bool:
+def restore(bench: Bench, spec: SemaphoreSpec, what) -> bool:
     return bench.k.driver.run(recovery.restore(bench.keys(), spec, {"a": "b"}, OWNER, what))
 
 
-def restore_barrier(bench: Bench, spec: BarrierSpec, what: RecoveredBarrier) -> bool:
+def restore_barrier(bench: Bench, spec: BarrierSpec, what) -> bool:
     return bench.k.driver.run(recovery.restore(bench.keys("b", Kind.BARRIER), spec, {}, OWNER, what))
-
-
-def seen(status: BarrierStatus) -> RecoveredBarrier:
-    """Return what a status tells of a barrier."""
-    arrivals = tuple((each.id, each.at_ms, each.name) for each in status.arrivals)
-    decided = status.opened_ms or status.failed_ms or 0
-    return RecoveredBarrier(
-        status.epoch, status.created_ms, status.phase, arrivals, decided, status.reason or "", status.cycle or 1
-    )
 
 
 # ------------------------------------------------------------------ permits
@@ -184,9 +157,9 @@ def test_later_tokens_are_greater_than_those_that_came_back(bench: Bench) -> Non
     sem = bench.semaphore(2)
     sem.acquire(timeout=0, holder="a")
     before = sem.status()
-    ahead = RecoveredLease("a", before.holders[0].token + 10**9, 1, before.created_ms, 60 * SECOND)
+    ahead = replace(before.holders[0], token=before.holders[0].token + 10**9)
     bench.client.flushall()
-    restore(bench, before.spec, RecoveredPermits(before.epoch, before.created_ms, (ahead,)))
+    restore(bench, before.spec, remains(replace(before, holders=(ahead,))))
     assert sem.acquire(timeout=0, holder="b").token > ahead.token
 
 
@@ -237,10 +210,12 @@ def test_a_smaller_limit_in_the_spec_revokes_nothing(bench: Bench) -> None:
 
 
 def test_five_hundred_holders_come_back_at_once(bench: Bench) -> None:
-    leases = tuple(RecoveredLease(f"h{n}", 10**15 + n, 1 + n % 3, 1, 60 * SECOND) for n in range(500))
-    restore(bench, SemaphoreSpec(permits=2_000), RecoveredPermits("1", 1, leases))
+    leases = [
+        {"holder": f"h{n}", "token": 10**15 + n, "permits": 1 + n % 3, "since": 1, "ttl": 60_000} for n in range(500)
+    ]
+    restore(bench, SemaphoreSpec(permits=2_000), RecoveredState({"epoch": "1", "created": 1}, {"holders": leases}))
     status = bench.k.semaphore("x").status()
-    assert (status.holders_total, status.in_use) == (500, sum(each.permits for each in leases))
+    assert (status.holders_total, status.in_use) == (500, sum(each["permits"] for each in leases))
 
 
 # ------------------------------------------------------------------ barriers
@@ -252,7 +227,7 @@ def test_a_barrier_has_its_arrivals_again_and_opens_with_the_rest(bench: Bench) 
     barrier.arrive("b")
     before = barrier.status()
     bench.client.flushall()
-    assert restore_barrier(bench, before.spec, seen(before))
+    assert restore_barrier(bench, before.spec, remains(before))
     status = barrier.status()
     assert (status.epoch, status.created_ms, status.deadline_ms) == (
         before.epoch,
@@ -269,7 +244,7 @@ def test_an_open_barrier_is_open_again(bench: Bench) -> None:
     barrier.arrive("a")
     before = barrier.status()
     bench.client.flushall()
-    restore_barrier(bench, before.spec, seen(before))
+    restore_barrier(bench, before.spec, remains(before))
     assert barrier.wait(timeout=0).epoch == before.epoch
     assert barrier.status().opened_ms == before.opened_ms
 
@@ -280,7 +255,7 @@ def test_a_failed_barrier_has_failed_again_for_the_same_reason(bench: Bench) -> 
     bench.clock.advance(11 * SECOND)
     before = barrier.status()
     bench.client.flushall()
-    restore_barrier(bench, before.spec, seen(before))
+    restore_barrier(bench, before.spec, remains(before))
     status = barrier.status()
     assert (status.phase, status.reason, status.failed_ms) == ("Failed", before.reason, before.failed_ms)
 
@@ -289,7 +264,7 @@ def test_a_deadline_goes_on_while_the_barrier_is_lost(bench: Bench) -> None:
     barrier = bench.barrier(2, timeout="10s")
     before = barrier.status()
     bench.client.flushall()
-    restore_barrier(bench, before.spec, replace(seen(before), created_ms=before.created_ms - 11 * SECOND))
+    restore_barrier(bench, before.spec, remains(replace(before, created_ms=before.created_ms - 11 * SECOND)))
     assert barrier.status().phase == "Failed"
 
 
@@ -298,7 +273,7 @@ def test_a_barrier_whose_spec_asks_for_fewer_by_now_opens(bench: Bench) -> None:
     barrier.arrive("a")
     before = barrier.status()
     bench.client.flushall()
-    restore_barrier(bench, BarrierSpec(expected=1), seen(before))
+    restore_barrier(bench, BarrierSpec(expected=1), remains(before))
     assert barrier.status().phase == "Open"
 
 
@@ -308,7 +283,7 @@ def test_a_cyclic_barrier_goes_on_with_its_cycle(bench: Bench) -> None:
         barrier.arrive(holder)
     before = barrier.status()
     bench.client.flushall()
-    restore_barrier(bench, before.spec, seen(before))
+    restore_barrier(bench, before.spec, remains(before))
     status = barrier.status()
     assert (status.cycle, status.last_opened_cycle, status.arrived) == (2, 1, 1)
     assert barrier.wait(timeout=0, cycle=1).cycle == 1
@@ -322,15 +297,17 @@ def test_a_barrier_that_is_there_or_was_deleted_is_left(bench: Bench) -> None:
     barrier.arrive("a")
     before = barrier.status()
     barrier.reset()
-    assert not restore_barrier(bench, before.spec, seen(before))
+    assert not restore_barrier(bench, before.spec, remains(before))
     assert barrier.status().arrived == 0
     barrier.delete()
-    assert not restore_barrier(bench, before.spec, seen(before))
+    assert not restore_barrier(bench, before.spec, remains(before))
 
 
 def test_five_thousand_arrivals_come_back_at_once(bench: Bench) -> None:
-    arrivals = tuple((f"job/{n}", n, "") for n in range(5_000))
-    restore_barrier(bench, BarrierSpec(expected=6_000), RecoveredBarrier("1", 1, "Waiting", arrivals))
+    arrivals = [{"id": f"job/{n}", "at": n} for n in range(5_000)]
+    restore_barrier(
+        bench, BarrierSpec(expected=6_000), RecoveredState({"epoch": "1", "created": 1}, {"arrivals": arrivals})
+    )
     assert bench.k.barrier("b").status().arrived == 5_000
 
 
@@ -343,7 +320,7 @@ def test_what_was_done_once_stays_done(bench: Bench) -> None:
     once.begin(timeout=0, holder="a").complete("version 7")
     before = once.status()
     bench.client.flushall()
-    what = RecoveredPermits(before.epoch, before.created_ms, (), before.done_ms or 0, "a", "version 7")
+    what = remains(before)
     assert bench.k.driver.run(recovery.restore(bench.keys("o", Kind.ONCE), before.spec, {}, OWNER, what))
     after = once.status()
     assert (after.phase, after.executor, after.result, after.done_ms) == ("Done", "a", "version 7", before.done_ms)
@@ -357,8 +334,7 @@ def test_a_runner_goes_on_and_completes(bench: Bench) -> None:
     run = once.begin(timeout=0, holder="a")
     before = once.status()
     bench.client.flushall()
-    lease = RecoveredLease("a", run.token, 1, before.holders[0].since_ms, 30_000)
-    what = RecoveredPermits(before.epoch, before.created_ms, (lease,))
+    what = remains(before)
     assert bench.k.driver.run(recovery.restore(bench.keys("o", Kind.ONCE), before.spec, {}, OWNER, what))
     assert once.status().phase == "Running"
     assert run.complete().counted
@@ -376,10 +352,7 @@ def test_a_wait_group_is_where_it_was(bench: Bench, is_done: bool) -> None:  # n
         group.done("a")
     before = group.status()
     bench.client.flushall()
-    members = tuple((each.id, each.at_ms, each.name) for each in before.members)
-    what = RecoveredWaitGroup(
-        before.epoch, before.created_ms, before.round, before.added, before.anonymous, before.done_ms or 0, members
-    )
+    what = remains(before)
     keys = bench.keys("g", Kind.WAITGROUP)
     assert bench.k.driver.run(recovery.restore(keys, before.spec, {}, OWNER, what))
     assert not bench.k.driver.run(recovery.restore(keys, before.spec, {}, OWNER, what))
@@ -398,7 +371,7 @@ def test_a_wait_group_that_was_deleted_since_is_not_brought_back(bench: Bench) -
     group.define()
     before = group.status()
     group.delete()
-    what = RecoveredWaitGroup(before.epoch, before.created_ms, 1, 0, 0)
+    what = remains(before)
     keys = bench.keys("g", Kind.WAITGROUP)
     assert not bench.k.driver.run(recovery.restore(keys, before.spec, {}, OWNER, what))
 
@@ -408,16 +381,7 @@ def test_a_wait_group_that_was_deleted_since_is_not_brought_back(bench: Bench) -
 
 def restore_gate(bench: Bench, status: GateStatus) -> bool:
     """Bring a gate back as it was seen."""
-    what = RecoveredGate(
-        status.epoch,
-        status.created_ms,
-        status.verdict,
-        status.opened_ms or status.failed_ms or 0,
-        status.override or "",
-        status.reason or "",
-        status.met,
-        status.checks,
-    )
+    what = remains(status)
     return bench.k.driver.run(recovery.restore(bench.keys("g", Kind.GATE), status.spec, {}, OWNER, what))
 
 

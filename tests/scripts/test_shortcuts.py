@@ -6,6 +6,7 @@ import fakeredis
 import pytest
 import redis
 
+from konductor_core.flows.protocol.records import to_words
 from tests.support.clocks import FakeClock
 from tools.lua_library import FILES, build
 
@@ -65,7 +66,9 @@ def step(chance, tokens):
 
 def definition(target, ttl=2_000, window=0, cap=0):
     permits, keyttl = 3 if target.startswith("semaphore") else 1, 60_000 * ("keyed" in target)
-    return "permit_define", target, "cr/1", "{}", permits, ttl, "Strict", 60_000, keyttl, window, cap
+    spec = {"permits": permits, "ttl": ttl, "policy": "Strict", "bypass": 60_000}
+    features = {"keyttl": keyttl or "", "window": window or "", "cap": cap or ""}
+    return "permit_define", target, "cr/1", "{}", *to_words(spec | features)
 
 
 @pytest.mark.parametrize("seed", range(4))

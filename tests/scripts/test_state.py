@@ -7,6 +7,9 @@ from typing import TYPE_CHECKING, Final
 import pytest
 
 from konductor_core.errors import KonductorError
+from konductor_core.flows.protocol.records import to_words
+from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec, WaitGroupSpec
+from konductor_core.models.storing import encode_spec
 from konductor_core.storage.library import OPERATIONS
 from konductor_core.values.identity import Kind
 from tests.scripts.bench import NAMESPACE
@@ -17,17 +20,13 @@ if TYPE_CHECKING:
 ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "awaited_read": (9, 9),
     "barrier_arrive": ("r", "a", "name", "attempt"),
-    "barrier_define": ("cli", "{}", 2, 0, 0, 0, 0),
-    "barrier_import": ("cli", "{}", 2, 0, 0, 0, 0, "", "", 7, 7, "Waiting", 0, "", 1, 0, 0, "a", 7, "name"),
     "barrier_read": (9, 9),
     "barrier_reset": ("r", "by a"),
     "barrier_wait": ("r", "a", 0, "", "- a"),
     "barrier_withdraw": ("a", "name", "", "", ""),
     "dirty_clean": (f"{Kind.SEMAPHORE.key}/x", 7),
     "pulse_note": (0,),
-    "gate_define": ("cli", "{}", "[]", 1, 0, 0),
     "gate_evaluate": ("7", "[]", "Open", 1, "", ""),
-    "gate_import": ("cli", "{}", "[]", 1, 0, 0, "", 7, 7, "Waiting", 0, "", "", 0, ""),
     "gate_override": ("r", "Open"),
     "gate_read": (9,),
     "gate_reset": ("r", "by a"),
@@ -44,13 +43,8 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "once_wait": ("r", "- a"),
     "permit_acquire": ("r", "a", "wait", 0, 9_000, "", "", "", 1),
     "permit_cancel": ("r", "a", "timeout"),
-    "permit_define": ("cli", "{}", 1, 0, "Strict", 0, 0, 0, 0),
     "permit_delete": ("r", "cli"),
     "permit_heartbeat": ("pod/a", "r"),
-    "permit_import": (
-        *("cli", "{}", 1, 0, "Strict", 0, 0, 0, 0, "", "", "", "", 7, 7, 0, "", "", 0, "", ""),
-        *("a", 7, 1, 7, 9_000, "", "", "", "", 1, "", ""),
-    ),
     "permit_pause": ("r", 9_000, "by a", "why"),
     "permit_resume": ("r", "by a"),
     "permit_hold": ("a", "keep", 7),
@@ -61,13 +55,16 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "permit_renew": ("a", "", 9_000),
     "permit_reset": ("r", "by a"),
     "waitgroup_add": ("r", "a", 1, "name"),
-    "waitgroup_define": ("cli", "{}", 0),
     "waitgroup_done": ("r", "a", 1, "name"),
-    "waitgroup_import": ("cli", "{}", 0, "", "", 7, 7, 1, 1, 0, 0, 0, "", 0, 1, "a", 7, "name"),
     "waitgroup_read": (9, 9),
     "waitgroup_reset": ("r", "by a"),
     "waitgroup_wait": ("r", 0, 0, "- a"),
 }
+SPECS = {"permit": SemaphoreSpec(1), "barrier": BarrierSpec(2), "gate": GateSpec(), "waitgroup": WaitGroupSpec()}
+for mechanism, spec in SPECS.items():
+    fields = to_words(encode_spec(spec))
+    ARGUMENTS[f"{mechanism}_define"] = ("cli", "{}", *fields)
+    ARGUMENTS[f"{mechanism}_import"] = ("cli", "{}", "", 0, *fields, "+", "state", "epoch", 7, "created", 7)
 KINDS: Final = {"permit": Kind.SEMAPHORE, "latch": Kind.BARRIER, **{kind.key: kind for kind in Kind}}
 
 

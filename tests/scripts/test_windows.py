@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core.errors import InvalidInput, WouldBlock
 from konductor_core.flows.acquisition.permits import Released
-from konductor_core.flows.maintenance.restore import RecoveredPermits, restore
+from konductor_core.flows.maintenance.restore import RecoveredState, restore
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
@@ -174,7 +174,7 @@ def test_a_window_that_redis_has_lost_counts_as_full(bench: Bench) -> None:
     api.define(3, window="1m")
     before = api.status()
     bench.client.flushall()
-    state = RecoveredPermits(before.epoch, before.created_ms)
+    state = RecoveredState({"epoch": before.epoch, "created": before.created_ms}, {})
     assert bench.k.driver.run(restore(ObjectKeys(NAMESPACE, Kind.SEMAPHORE, "x"), before.spec, {}, "cli", state))
     with pytest.raises(WouldBlock):
         api.acquire(timeout=0, holder="a")

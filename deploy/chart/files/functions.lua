@@ -1,5 +1,5 @@
-#!lua name=konductor_155459117f
-local LIBRARY = 'konductor_155459117f'
+#!lua name=konductor_b8fed14f11
+local LIBRARY = 'konductor_b8fed14f11'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -166,6 +166,72 @@ NOW = NOW or read_clock()
 return NOW
 end,
 }
+do
+local FIELDS = {
+holder = {'client', 'hold', 'holder', 'node', 'permits', 'pod', 'since', 'slots', 'token', 'ttl', 'uid'},
+arrival = {'at', 'id', 'name'},
+barrier_spec = {'cyclic', 'expected', 'keyttl', 'onfailure', 'quorum', 'timeout'},
+barrier_state = {'created', 'cycle', 'deadline', 'epoch', 'failed', 'opened', 'phase', 'reason', 'reopened'},
+permit_spec = {'bypass', 'cap', 'conflict', 'keyttl', 'overrides', 'permits', 'policy', 'slots', 'ttl', 'window'},
+permit_state = {'created', 'done', 'epoch', 'executor', 'result'},
+waitgroup_spec = {'keyttl', 'onfailure'},
+waitgroup_state = {'added', 'anonymous', 'created', 'cycle', 'done', 'epoch', 'failed', 'reason', 'reopened'},
+gate_spec = {'conditions', 'keyttl', 'timeout', 'total'},
+gate_state = {'checks', 'created', 'epoch', 'failed', 'met', 'opened', 'override', 'phase', 'reason', 'verdict'},
+}
+local IS_NUMBER = {['added']=true, ['anonymous']=true, ['at']=true, ['bypass']=true, ['cap']=true,
+['created']=true, ['cycle']=true, ['deadline']=true, ['done']=true, ['expected']=true, ['failed']=true,
+['keyttl']=true, ['met']=true, ['opened']=true, ['permits']=true, ['quorum']=true, ['reopened']=true,
+['since']=true, ['timeout']=true, ['token']=true, ['ttl']=true, ['window']=true}
+local records = {}
+function records.read(first)
+local head, lists = {}, {}
+local record = head
+for i = first + 1, #ARGV, 2 do
+local name, value = ARGV[i - 1], ARGV[i]
+if name == '+' then
+record = {}
+lists[value] = lists[value] or {}
+table.insert(lists[value], record)
+elseif value ~= '' then
+record[name] = IS_NUMBER[name] and text(whole(i, name, 0)) or value
+end
+end
+return head, lists
+end
+function records.append(list, record)
+for name, value in pairs(record) do
+if value then
+list[#list + 1], list[#list + 2] = name, value
+end
+end
+return list
+end
+function records.write(key, record)
+call('HSET', key, unpack(records.append({}, record)))
+end
+function records.load(key, names)
+local record = {}
+for i, value in ipairs(weigh(call('HMGET', key, unpack(names)))) do
+record[names[i]] = value or nil
+end
+return record
+end
+function records.tabulate(rows, columns)
+if #rows == 0 then
+return nil
+end
+local values, count = {table.concat(columns, ' ')}, 1
+for _, row in ipairs(rows) do
+for i = 1, #columns do
+values[count + i] = row[columns[i]] or ''
+end
+count = count + #columns
+end
+return values
+end
+lib.records = {FIELDS=FIELDS, records=records}
+end
 do
 local function index_key()
 return PREFIX .. 'index'
@@ -561,14 +627,11 @@ local broadcast, set, wake = lib.journal.broadcast, lib.journal.set, lib.journal
 local key_lists = lib.key_lists.key_lists
 local awaited_key, index_key, meta_of, split_id = lib.names.awaited_key, lib.names.index_key,
 lib.names.meta_of, lib.names.split_id
+local records = lib.records.records
 local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
 local keys = {}
 do
 local FIRST_WAITERS = 3
-function keys.ttl_argument(i)
-local ttl = whole(i, 'keyttl', 0)
-return ttl > 0 and text(ttl) or nil
-end
 local function refuse(word, id)
 error('KONDUCTOR ' .. word .. ' ' .. id)
 end
@@ -609,12 +672,7 @@ refuse('KEYLIMIT', object.parent_id)
 end
 end
 local function inherited_spec(object, fields)
-local names = {'owner', 'labels', 'keyttl', 'keyed', unpack(fields)}
-local values = call('HMGET', object.parent, unpack(names))
-local spec = {}
-for i, name in ipairs(names) do
-spec[name] = values[i] or nil
-end
+local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
 spec.permits = spec.permits and object.inherited.permits
 if spec.permits and object.resumes then
 spec.permits, spec.keyed = '0', no_version(spec.keyed)
@@ -799,12 +857,22 @@ lib.ownership = {is_foreign=is_foreign, is_successor=is_successor, may_delete=ma
 end
 do
 local broadcast = lib.journal.broadcast
+local records = lib.records.records
 local recall = lib.retries.recall
-local function restore(object, epoch, revive, conclude)
+local function read_lost()
+local spec, lists = records.read(5)
+spec.owner, spec.labels = ARGV[1], ARGV[2]
+local state = lists.state[1]
+if not string.match(state.epoch, '^%d+$') then
+error('KONDUCTOR argument epoch must be a whole number, got ' .. state.epoch)
+end
+return {spec = spec, within = ARGV[3], delay = whole(4, 'delay', 0), state = state, lists = lists}
+end
+local function restore(object, lost, revive, conclude)
 local ended = tonumber(recall(object, 'last-epoch') or '') or 0
-local is_lost = not object.epoch and ended < epoch
+local is_lost = not object.epoch and ended < tonumber(lost.state.epoch)
 if is_lost then
-revive()
+revive(object, lost)
 end
 conclude(object)
 if is_lost then
@@ -812,7 +880,7 @@ broadcast(object, 'defined ' .. object.epoch)
 end
 return is_lost and 'restored' or 'unchanged'
 end
-lib.restore = {restore=restore}
+lib.restore = {read_lost=read_lost, restore=restore}
 end
 do
 operation('dirty_clean', FREES, function()
@@ -2834,6 +2902,7 @@ local keys = lib.keys.keys
 local acquire_keys, lease_key = lib.names.acquire_keys, lib.names.lease_key
 local pauses = lib.pauses.pauses
 local drop_lease, entry_of, lifecycle = lib.permits.drop_lease, lib.permits.entry_of, lib.permits.lifecycle
+local FIELDS, records = lib.records.FIELDS, lib.records.records
 local leave_queue, order_of, read_request = lib.requests.leave_queue, lib.requests.order_of,
 lib.requests.read_request
 local next_epoch, recall, remember = lib.retries.next_epoch, lib.retries.recall, lib.retries.remember
@@ -2841,6 +2910,7 @@ local shares = lib.shares.shares
 local slots = lib.slots.slots
 do
 local BATCH = 500
+local STATE_OF = {cap = 'several', conflict = 'latest'} -- fields of the hash that go with those of the spec
 function lifecycle.drop_leases(object)
 repeat
 local holders = members(object.leases, 0, BATCH)
@@ -2968,37 +3038,17 @@ object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, 
 end
 end
 end
-function lifecycle.read_spec()
-return {
-labels = ARGV[2], permits = text(whole(3, 'permits', 0)), ttl = text(whole(4, 'ttl', 0)), policy = ARGV[5],
-bypass = text(whole(6, 'bypass', 0)), keyttl = keys.ttl_argument(7), window = lifecycle.optional(8, 'window'),
-cap = lifecycle.optional(9, 'cap'), conflict = ARGV[10] ~= '' and ARGV[10] or nil,
-slots = ARGV[11] ~= '' and ARGV[11] or nil, overrides = ARGV[12] ~= '' and ARGV[12] or nil,
-}
-end
-function lifecycle.optional(i, name)
-local number = whole(i, name, 0)
-return number > 0 and text(number) or nil
-end
 function lifecycle.write_spec(object, spec)
-local fields = {}
-for field, value in pairs(spec) do
-fields[#fields + 1], fields[#fields + 2] = field, value
+records.write(object.meta, spec)
+local unset = {}
+for _, field in ipairs(FIELDS.permit_spec) do
+if not spec[field] then
+unset[#unset + 1] = field
+unset[#unset + 1] = STATE_OF[field]
 end
-call('HSET', object.meta, unpack(fields))
+end
+call('HDEL', object.meta, unpack(unset))
 object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
-if object.window and not spec.window then
-call('HDEL', object.meta, 'window')
-end
-if object.cap and not spec.cap then
-call('HDEL', object.meta, 'cap', 'several')
-end
-if object.conflict and not spec.conflict then
-call('HDEL', object.meta, 'conflict', 'latest')
-end
-if not object.parent and not spec.overrides then
-call('HDEL', object.meta, 'overrides')
-end
 slots.define(object, spec.slots)
 object.is_hidden = false
 if (not object.cap) ~= (not spec.cap) then
@@ -3008,7 +3058,13 @@ object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window
 object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
 object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
 end
-lifecycle.fields = {'permits', 'ttl', 'policy', 'bypass', 'window', 'cap', 'conflict'}
+lifecycle.fields = {}
+for i = 1, #FIELDS.permit_spec do
+local field = FIELDS.permit_spec[i]
+if field ~= 'overrides' and field ~= 'slots' then -- keys have neither
+lifecycle.fields[#lifecycle.fields + 1] = field
+end
+end
 lifecycle.update = lifecycle.write_spec
 function lifecycle.create(object, spec)
 lifecycle.begin_epoch(object)
@@ -4525,6 +4581,7 @@ local keys = lib.keys.keys
 local index_key = lib.names.index_key
 local is_foreign, is_successor = lib.ownership.is_foreign, lib.ownership.is_successor
 local lifecycle, object_of_key = lib.permits.lifecycle, lib.permits.object_of_key
+local FIELDS, records = lib.records.FIELDS, lib.records.records
 local function changes_kind(object, spec)
 return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
 end
@@ -4535,7 +4592,7 @@ end
 return (field ~= 'slots' or object.slots) and call('HGET', object.meta, field) or false
 end
 local function differs(object, spec)
-for _, field in ipairs({'labels', 'keyttl', 'slots', 'overrides', unpack(lifecycle.fields)}) do
+for _, field in ipairs({'labels', unpack(FIELDS.permit_spec)}) do
 if stored(object, field) ~= (spec[field] or false) then
 return true
 end
@@ -4583,7 +4640,8 @@ write(object, owner, spec, 'updated')
 return 'updated', owner
 end
 operation('permit_define', GROWS, function()
-local spec = lifecycle.read_spec()
+local spec = records.read(3)
+spec.labels = ARGV[2]
 local object = object_of_key()
 local code, owner = define(object, ARGV[1], spec)
 if code == 'unfinished' then
@@ -4734,42 +4792,26 @@ local membership = lib.membership.membership
 local lease_key = lib.names.lease_key
 local pauses = lib.pauses.pauses
 local in_use, lifecycle, object_for = lib.permits.in_use, lib.permits.lifecycle, lib.permits.object_for
+local FIELDS, records = lib.records.FIELDS, lib.records.records
 local leave_queue = lib.requests.leave_queue
-local restore = lib.restore.restore
+local read_lost, restore = lib.restore.read_lost, lib.restore.restore
 local recall = lib.retries.recall
-local ROW = 12
-local function read_arguments()
-local lost = {
-spec = lifecycle.read_spec(), within = ARGV[13], epoch = text(whole(14, 'epoch', 0)),
-created = text(whole(15, 'created', 0)), done = whole(16, 'done', 0), executor = ARGV[17], result = ARGV[18],
-delay = whole(19, 'delay', 0), latest = ARGV[20], paused = ARGV[21], leases = {},
-}
-lost.spec.owner = ARGV[1]
-for i = 22, #ARGV, ROW do
-lost.leases[#lost.leases + 1] = {
-holder = ARGV[i], token = whole(i + 1, 'token', 0), permits = whole(i + 2, 'permits', 1),
-since = whole(i + 3, 'since', 0), ttl = whole(i + 4, 'lease ttl', 0), pod = ARGV[i + 5], uid = ARGV[i + 6],
-node = ARGV[i + 7], client = ARGV[i + 8], hold = whole(i + 9, 'hold', 0, 1) == 1, members = ARGV[i + 10],
-slots = ARGV[i + 11] ~= '' and ARGV[i + 11],
-}
-end
-return lost
-end
 local function was_released(object, lease, member)
+local since = tonumber(lease.since)
 if not member then
-return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= lease.since
+return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= since
 end
-return membership.left_at(object, lease.holder, member) >= lease.since
-or membership.left_at(object, lease.holder, client_of(member)) >= lease.since
+return membership.left_at(object, lease.holder, member) >= since
+or membership.left_at(object, lease.holder, client_of(member)) >= since
 end
 local function is_in_use(object, lease)
 if was_released(object, lease) then
 return false
-elseif lease.members == '' and not lease.hold then
+elseif not lease.members and not lease.hold then
 return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
 end
-lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, '', '', '', '' -- a shared lease names no pod
-for member in string.gmatch(lease.members, '[^\n]+') do
+lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, nil, nil, nil, nil -- a shared lease names no pod
+for member in string.gmatch(lease.members or '', '[^\n]+') do
 if #lease.left == MEMBERS_LIMIT then
 break
 end
@@ -4785,66 +4827,61 @@ wake(request, 'look')
 end
 end
 local function bring_back(object, lease)
-local moment, twin = moment_after(lease.ttl), lease_key(object, lease.holder)
+local moment, twin = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
 call_off_wait(object, lease)
 add_lease(object, lease.holder, moment)
-if lease.permits ~= 1 then
-set_permits(object, lease.holder, lease.permits, 1)
+if lease.permits ~= '1' then
+set_permits(object, lease.holder, tonumber(lease.permits), 1)
+end
+local fields = {request = '', shared = lease.left and '1'}
+for _, field in ipairs(FIELDS.holder) do
+fields[field] = lease[field]
 end
 local pod, uid = pod_fields(lease.holder)
+fields.holder, fields.pod, fields.uid = nil, nil, nil
+fields[pod], fields[uid], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
 call('UNLINK', twin)
-call('HSET', twin, 'token', text(lease.token), 'permits', text(lease.permits), 'since', text(lease.since), 'ttl',
-text(lease.ttl), 'request', '', pod, lease.pod, uid, lease.uid, 'node', lease.node)
-if lease.client ~= '' then
-call('HSET', twin, 'client', lease.client)
-end
-if lease.slots then
-call('HSET', twin, 'slots', lease.slots)
-end
+records.write(twin, fields)
 for _, member in ipairs(lease.left or {}) do
-call('HSET', twin, 'shared', '1', MEMBER .. member, end_of(moment))
+call('HSET', twin, MEMBER .. member, end_of(moment))
 end
 if lease.hold then
-call('HSET', twin, 'shared', '1', 'hold', '1')
 holds.note(object, lease.holder, NOW)
 end
 if moment ~= math.huge then
 call('PEXPIREAT', twin, text(moment))
 end
-object.token = math.max(object.token, lease.token)
+object.token = math.max(object.token, tonumber(lease.token))
 end
 local function fill_window(object)
 bring_back(object, {
-holder = 'before the loss', token = object.token, permits = object.permits, since = NOW, ttl = object.window,
-pod = '', uid = '', node = '', client = '',
+holder = 'before the loss', token = text(object.token), permits = text(object.permits), since = text(NOW),
+ttl = text(object.window),
 })
 end
 local function revive(object, lost)
 lifecycle.begin_epoch(object)
 lifecycle.end_ttls(object)
-object.epoch = lost.epoch
+object.epoch = lost.state.epoch
 keys.list_restored(object, lost.spec, lost.within)
 lifecycle.write_spec(object, lost.spec)
-call('HSET', object.meta, 'epoch', lost.epoch, 'created', lost.created)
+pauses.begin(object, lost.state.paused)
+lost.state.paused = nil -- it may have ended meanwhile
+if lost.state.done then
+object.done, lost.state.sealed, lost.state.result = lost.state.done, '', lost.state.result or ''
+end
+records.write(object.meta, lost.state)
 local delay = math.max(lost.delay, object.keyed and object.window or 0)
-pauses.begin(object, lost.paused)
 if delay > 0 and object.slots then
 pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
 elseif delay > 0 then
 set(object, 'resumes', text(NOW + delay))
 end
-if lost.latest ~= '' then
-set(object, 'latest', lost.latest)
-end
 if object.window and object.permits > 0 then
 fill_window(object)
 end
-if lost.done > 0 then
-object.done = text(lost.done)
-call('HSET', object.meta, 'done', object.done, 'executor', lost.executor, 'sealed', '', 'result', lost.result)
-end
 local restored = 0
-for _, lease in ipairs(lost.leases) do
+for _, lease in ipairs(lost.lists.holders or {}) do
 if is_in_use(object, lease) then
 bring_back(object, lease)
 restored = restored + 1
@@ -4852,16 +4889,20 @@ end
 end
 set(object, 'token', text(object.token))
 record(object, 'restored', '', '', text(in_use(object)), text(restored) .. ' leases, for ' .. lost.spec.owner)
-return restored
 end
 operation('permit_import', GROWS, function()
-local lost = read_arguments()
-local object, restored = object_for(), 0
+local lost = read_lost()
+for _, lease in ipairs(lost.lists.holders or {}) do
+if not (lease.holder and lease.token and lease.since and lease.ttl) or (lease.permits or '0') == '0' then
+error('KONDUCTOR a lease must have a holder, a token, a start, a ttl and permits')
+end
+end
+local object = object_for()
 if not object.epoch and not lifecycle.drop_leases(object) then
 return {'unfinished', 0}
 end
-local code = restore(object, tonumber(lost.epoch), function() restored = revive(object, lost) end, finish)
-return {code, until_moment(next_moment(object)), object.epoch or '', lost.spec.owner, restored}
+local code = restore(object, lost, revive, finish)
+return {code, until_moment(next_moment(object))}
 end)
 end
 do
@@ -5152,7 +5193,17 @@ local keys = lib.keys.keys
 local change, finish, latch = lib.latch.change, lib.latch.finish, lib.latch.latch
 local index_key = lib.names.index_key
 local is_foreign, is_successor = lib.ownership.is_foreign, lib.ownership.is_successor
+local records = lib.records.records
+local read_lost, restore = lib.restore.read_lost, lib.restore.restore
 local recall, remember = lib.retries.recall, lib.retries.remember
+local function complete(spec, kind)
+for _, field in ipairs(kind.fields) do
+if field ~= 'keyttl' then
+spec[field] = spec[field] or ''
+end
+end
+return spec
+end
 local function differs(object, spec)
 if keys.changes_keyed(object, spec) then
 return true
@@ -5198,7 +5249,11 @@ local object = latch()
 keys.follow(object, use, kind)
 return object
 end
-local function define(object, owner, spec, kind)
+local function define(kind)
+local owner, spec = ARGV[1], complete(records.read(3), kind)
+spec.labels = ARGV[2]
+local object = latch()
+kind.advance(object)
 local current, epoch = object.state.owner, object.epoch
 local code, event = 'updated', 'updated'
 if not epoch then
@@ -5225,16 +5280,24 @@ if epoch then broadcast(object, 'reset ' .. object.epoch) else keys.announce_cre
 end
 return {code, until_moment(kind.deadline(object)), object.epoch, owner}
 end
-local function revive_latch(object, spec, begin, epoch, created, within)
+local function import(kind, revive)
+local lost = read_lost()
+local object = latch_for(nil, kind)
+local code = restore(object, lost, function()
 call('PERSIST', object.events)
-for field, value in pairs(spec) do
+for field, value in pairs(complete(lost.spec, kind)) do
 change(object, field, value)
 end
-begin(object)
-object.epoch = epoch
-keys.list_restored(object, spec, within)
-change(object, 'epoch', epoch)
-change(object, 'created', created)
+kind.begin(object)
+object.epoch = lost.state.epoch
+keys.list_restored(object, lost.spec, lost.within)
+for field, value in pairs(lost.state) do
+change(object, field, value)
+end
+record(object, 'restored', '', '', revive(object, lost), 'for ' .. lost.spec.owner)
+kind.settle(object, lost.spec)
+end, finish)
+return {code, until_moment(kind.deadline(object))}
 end
 local function reset(request, detail, kind)
 local object = latch_for(nil, kind)
@@ -5251,8 +5314,7 @@ finish(object)
 broadcast(object, 'reset ' .. object.epoch)
 return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib.latch_lifecycle = {define=define, latch_for=latch_for, latch_kind=latch_kind, reset=reset,
-revive_latch=revive_latch}
+lib.latch_lifecycle = {define=define, import=import, latch_for=latch_for, latch_kind=latch_kind, reset=reset}
 end
 do
 local notes = {}
@@ -5780,6 +5842,7 @@ lib.latch.is_whole, lib.latch.note_name, lib.latch.number, lib.latch.tell
 local latch_kind = lib.latch_lifecycle.latch_kind
 local end_waits = lib.listeners.end_waits
 local notes = lib.notes.notes
+local FIELDS = lib.records.FIELDS
 local CYCLES_LIMIT = 10000
 local NAMED_MOST = 3
 local function target(object)
@@ -5878,7 +5941,7 @@ change(object, 'cycle', '1')
 set_deadline(object)
 end
 local BARRIER = latch_kind{
-fields = {'expected', 'quorum', 'timeout', 'cyclic', 'onfailure'},
+fields = FIELDS.barrier_spec,
 begin = begin_epoch,
 deadline = deadline,
 restarts = function(former, spec) return former.cyclic ~= spec.cyclic end,
@@ -5912,24 +5975,15 @@ return number(object, 'expected') - lost < target(object) and arrived(object) + 
 end,
 }
 failing.kinds.barrier = BARRIER
-lib.barrier = {BARRIER=BARRIER, add_arrival=add_arrival, advance=advance, arrived=arrived,
-begin_epoch=begin_epoch, deadline=deadline, is_cyclic=is_cyclic, open_if_complete=open_if_complete,
-progress=progress, resume_deadline=resume_deadline, set_deadline=set_deadline, target=target}
+lib.barrier = {BARRIER=BARRIER, add_arrival=add_arrival, advance=advance, arrived=arrived, deadline=deadline,
+is_cyclic=is_cyclic, open_if_complete=open_if_complete, progress=progress, resume_deadline=resume_deadline,
+set_deadline=set_deadline, target=target}
 end
 do
-local BARRIER, advance = lib.barrier.BARRIER, lib.barrier.advance
-local keys = lib.keys.keys
-local latch = lib.latch.latch
+local BARRIER = lib.barrier.BARRIER
 local define = lib.latch_lifecycle.define
 operation('barrier_define', GROWS, function()
-local spec = {
-labels = ARGV[2], expected = text(whole(3, 'expected', 1)), quorum = text(whole(4, 'quorum', 0)),
-timeout = text(whole(5, 'timeout', 0)), cyclic = ARGV[6] == '1' and '1' or '0', keyttl = keys.ttl_argument(7),
-onfailure = ARGV[8] or '',
-}
-local object = latch()
-advance(object)
-return define(object, ARGV[1], spec, BARRIER)
+return define(BARRIER)
 end)
 end
 do
@@ -6143,76 +6197,33 @@ return reset(ARGV[1], ARGV[2], BARRIER)
 end)
 end
 do
-local BARRIER, advance, arrived, begin_epoch, deadline, is_cyclic, open_if_complete, set_deadline =
-lib.barrier.BARRIER, lib.barrier.advance, lib.barrier.arrived, lib.barrier.begin_epoch,
-lib.barrier.deadline, lib.barrier.is_cyclic, lib.barrier.open_if_complete, lib.barrier.set_deadline
-local record = lib.journal.record
-local keys = lib.keys.keys
-local change, clear_fields, finish, note_name = lib.latch.change, lib.latch.clear_fields, lib.latch.finish,
-lib.latch.note_name
-local latch_for, revive_latch = lib.latch_lifecycle.latch_for, lib.latch_lifecycle.revive_latch
-local restore = lib.restore.restore
-local function read_arguments()
-local lost = {
-fields = {
-owner = ARGV[1], labels = ARGV[2], expected = text(whole(3, 'expected', 1)),
-quorum = text(whole(4, 'quorum', 0)), timeout = text(whole(5, 'timeout', 0)),
-cyclic = ARGV[6] == '1' and '1' or '0', keyttl = keys.ttl_argument(7), onfailure = ARGV[8],
-},
-epoch = text(whole(10, 'epoch', 0)), created = text(whole(11, 'created', 0)), phase = ARGV[12],
-decided = text(whole(13, 'decided', 0)), reason = ARGV[14], cycle = whole(15, 'cycle', 1), arrivals = {},
-reopened = whole(16, 'reopened', 0), deadline = whole(17, 'deadline', 0),
-}
-for i = 18, #ARGV, 3 do
-lost.arrivals[#lost.arrivals + 1] = {id = ARGV[i], at = text(whole(i + 1, 'at_ms', 0)), name = ARGV[i + 2] or ''}
-end
-return lost
-end
-local function restore_phase(object, lost)
-change(object, 'phase', lost.phase)
-if lost.phase == 'Failed' then
-change(object, 'failed', lost.decided)
-change(object, 'reason', lost.reason)
-elseif lost.phase == 'Open' then
-change(object, 'lastcycle', '1')
-change(object, 'opened', lost.decided)
-elseif lost.cycle > 1 then
-change(object, 'cycle', text(lost.cycle))
-change(object, 'lastcycle', text(lost.cycle - 1))
-change(object, 'opened', lost.decided)
-end
-end
+local BARRIER, arrived, is_cyclic, set_deadline = lib.barrier.BARRIER, lib.barrier.arrived,
+lib.barrier.is_cyclic, lib.barrier.set_deadline
+local change, clear_fields, note_name, number = lib.latch.change, lib.latch.clear_fields, lib.latch.note_name,
+lib.latch.number
+local import = lib.latch_lifecycle.import
 local function revive(object, lost)
-revive_latch(object, lost.fields, begin_epoch, lost.epoch, lost.created, ARGV[9])
-for _, arrival in ipairs(lost.arrivals) do
+for _, arrival in ipairs(lost.lists.arrivals or {}) do
 call('ZADD', object.arrivals, arrival.at, arrival.id)
 note_name(object, arrival.id, arrival.name)
 if is_cyclic(object) then
-call('ZADD', object.cycles, text(lost.cycle), arrival.id)
+call('ZADD', object.cycles, object.state.cycle, arrival.id)
 end
 end
-restore_phase(object, lost)
-set_deadline(object)
-if lost.reopened > 0 then
-change(object, 'reopened', text(lost.reopened))
-if lost.deadline > 0 then
-change(object, 'deadline', text(lost.deadline))
-else
+if object.state.phase == 'Open' then
+change(object, 'lastcycle', '1')
+elseif number(object, 'cycle') > 1 then -- each cycle before the current one has opened
+change(object, 'lastcycle', text(number(object, 'cycle') - 1))
+end
+if object.state.phase == 'Waiting' and not lost.state.reopened then
+set_deadline(object) -- the spec may have another timeout by now
+elseif not lost.state.deadline then
 clear_fields(object, {'deadline'})
 end
-end
-record(object, 'restored', '', '', text(arrived(object)), 'for ' .. lost.fields.owner)
-open_if_complete(object)
-advance(object)
+return text(arrived(object))
 end
 operation('barrier_import', GROWS, function()
-local lost = read_arguments()
-local object = latch_for(nil, BARRIER)
-local code = restore(object, tonumber(lost.epoch), function() revive(object, lost) end, finish)
-return {
-code, until_moment(deadline(object)), object.epoch or '', lost.fields.owner,
-code == 'restored' and #lost.arrivals or 0,
-}
+return import(BARRIER, revive)
 end)
 end
 do
@@ -6225,6 +6236,7 @@ lib.latch.tell, lib.latch.tell_progress
 local latch_for, latch_kind = lib.latch_lifecycle.latch_for, lib.latch_lifecycle.latch_kind
 local end_waits = lib.listeners.end_waits
 local participants = lib.participants.participants
+local FIELDS = lib.records.FIELDS
 local remember = lib.retries.remember
 local function deadline()
 return math.huge
@@ -6260,7 +6272,7 @@ local function progress(object)
 return counter(object), number(object, 'added'), coming.trouble(object, object.finished)
 end
 local WAITGROUP = latch_kind{
-fields = {'onfailure'},
+fields = FIELDS.waitgroup_spec,
 begin = begin_epoch,
 deadline = deadline,
 restarts = function() return false end,
@@ -6308,17 +6320,14 @@ end
 finish(object)
 return reply
 end
-lib.waitgroup = {WAITGROUP=WAITGROUP, begin_epoch=begin_epoch, begin_round=begin_round,
-change_counter=change_counter, counter=counter, end_round=end_round, progress=progress, repeated=repeated}
+lib.waitgroup = {WAITGROUP=WAITGROUP, begin_round=begin_round, change_counter=change_counter, counter=counter,
+end_round=end_round, progress=progress, repeated=repeated}
 end
 do
-local keys = lib.keys.keys
-local latch = lib.latch.latch
-local define = lib.latch_lifecycle.define
 local WAITGROUP = lib.waitgroup.WAITGROUP
+local define = lib.latch_lifecycle.define
 operation('waitgroup_define', GROWS, function()
-local spec = {labels = ARGV[2], keyttl = keys.ttl_argument(3), onfailure = ARGV[4] or ''}
-return define(latch(), ARGV[1], spec, WAITGROUP)
+return define(WAITGROUP)
 end)
 end
 do
@@ -6486,52 +6495,27 @@ return reset(ARGV[1], ARGV[2], WAITGROUP)
 end)
 end
 do
-local record = lib.journal.record
-local keys = lib.keys.keys
-local change, finish, note_name = lib.latch.change, lib.latch.finish, lib.latch.note_name
-local latch_for, revive_latch = lib.latch_lifecycle.latch_for, lib.latch_lifecycle.revive_latch
-local restore = lib.restore.restore
-local WAITGROUP, begin_epoch, counter = lib.waitgroup.WAITGROUP, lib.waitgroup.begin_epoch,
-lib.waitgroup.counter
-local function read_arguments()
-local lost = {
-spec = {owner = ARGV[1], labels = ARGV[2], keyttl = keys.ttl_argument(3), onfailure = ARGV[4]},
-epoch = text(whole(6, 'epoch', 0)), created = text(whole(7, 'created', 0)), round = whole(8, 'round', 1),
-added = whole(9, 'added', 0), anonymous = whole(10, 'anonymous', 0), done = whole(11, 'done', 0),
-failed = whole(12, 'failed', 0), reason = ARGV[13], reopened = whole(14, 'reopened', 0),
-open = whole(15, 'open', 0), members = {},
-}
-for i = 16, #ARGV, 3 do
-lost.members[#lost.members + 1] = {id = ARGV[i], at = text(whole(i + 1, 'at_ms', 0)), name = ARGV[i + 2] or ''}
-end
-return lost
-end
+local change, note_name, number = lib.latch.change, lib.latch.note_name, lib.latch.number
+local import = lib.latch_lifecycle.import
+local WAITGROUP, counter = lib.waitgroup.WAITGROUP, lib.waitgroup.counter
 local function revive(object, lost)
-revive_latch(object, lost.spec, begin_epoch, lost.epoch, lost.created, ARGV[5])
-for i, member in ipairs(lost.members) do
-call('ZADD', i <= lost.open and object.members or object.finished, member.at, member.id)
+for _, part in ipairs({'members', 'finished'}) do
+for _, member in ipairs(lost.lists[part] or {}) do
+call('ZADD', object[part], member.at, member.id)
 note_name(object, member.id, member.name)
 end
-change(object, 'cycle', text(lost.round))
-change(object, 'added', text(lost.added))
-change(object, 'anonymous', text(lost.anonymous))
-local is_done = lost.added > 0 and counter(object) == 0 and lost.failed == 0
-change(object, 'phase', lost.added == 0 and 'Idle' or is_done and 'Done' or 'Waiting')
-change(object, 'lastcycle', text(is_done and lost.round or lost.round - 1))
-change(object, 'done', lost.done > 0 and text(lost.done) or '')
-change(object, 'reopened', lost.reopened > 0 and text(lost.reopened) or '')
-if lost.failed > 0 then
-change(object, 'phase', 'Failed')
-change(object, 'failed', text(lost.failed))
-change(object, 'reason', lost.reason)
 end
-record(object, 'restored', '', '', text(counter(object)), 'for ' .. lost.spec.owner)
+if lost.state.failed then
+change(object, 'phase', 'Failed')
+elseif number(object, 'added') > 0 then
+change(object, 'phase', counter(object) == 0 and 'Done' or 'Waiting')
+end
+local round = number(object, 'cycle')
+change(object, 'lastcycle', text(object.state.phase == 'Done' and round or round - 1))
+return text(counter(object))
 end
 operation('waitgroup_import', GROWS, function()
-local lost = read_arguments()
-local object = latch_for(nil, WAITGROUP)
-local code = restore(object, tonumber(lost.epoch), function() revive(object, lost) end, finish)
-return {code, -1, object.epoch or '', lost.spec.owner, code == 'restored' and #lost.members or 0}
+return import(WAITGROUP, revive)
 end)
 end
 do
@@ -6540,6 +6524,7 @@ local begin_life, change, is_whole, number, tell = lib.latch.begin_life, lib.lat
 lib.latch.number, lib.latch.tell
 local latch_kind = lib.latch_lifecycle.latch_kind
 local end_waits = lib.listeners.end_waits
+local FIELDS = lib.records.FIELDS
 local EVALUATION_REST = 1000
 local function deadline(object)
 local moment = is_whole(object) and 0 or number(object, 'deadline')
@@ -6610,7 +6595,8 @@ change(object, 'asked', text(NOW))
 return NOW
 end
 local GATE = latch_kind{
-fields = {'conditions', 'total', 'timeout'},
+fields = FIELDS.gate_spec,
+advance = advance,
 begin = begin_epoch,
 deadline = deadline,
 restarts = function() return false end,
@@ -6627,22 +6613,14 @@ set_deadline(object)
 advance(object)
 end,
 }
-lib.gate = {GATE=GATE, advance=advance, ask=ask, begin_epoch=begin_epoch, deadline=deadline, decide=decide,
-set_deadline=set_deadline, settle=settle}
+lib.gate = {GATE=GATE, advance=advance, ask=ask, deadline=deadline, decide=decide, set_deadline=set_deadline,
+settle=settle}
 end
 do
-local GATE, advance = lib.gate.GATE, lib.gate.advance
-local keys = lib.keys.keys
-local latch = lib.latch.latch
+local GATE = lib.gate.GATE
 local define = lib.latch_lifecycle.define
 operation('gate_define', GROWS, function()
-local spec = {
-labels = ARGV[2], conditions = ARGV[3], total = text(whole(4, 'total', 0)), timeout = text(whole(5, 'timeout', 0)),
-keyttl = keys.ttl_argument(6),
-}
-local object = latch()
-advance(object)
-return define(object, ARGV[1], spec, GATE)
+return define(GATE)
 end)
 end
 do
@@ -6786,44 +6764,13 @@ return reset(ARGV[1], ARGV[2], GATE)
 end)
 end
 do
-local GATE, advance, begin_epoch, deadline, set_deadline = lib.gate.GATE, lib.gate.advance,
-lib.gate.begin_epoch, lib.gate.deadline, lib.gate.set_deadline
-local record = lib.journal.record
-local keys = lib.keys.keys
-local change, finish = lib.latch.change, lib.latch.finish
-local latch_for, revive_latch = lib.latch_lifecycle.latch_for, lib.latch_lifecycle.revive_latch
-local restore = lib.restore.restore
-local function read_arguments()
-local verdict, override = ARGV[10], ARGV[12]
-return {
-spec = {
-owner = ARGV[1], labels = ARGV[2], conditions = ARGV[3], total = text(whole(4, 'total', 0)),
-timeout = text(whole(5, 'timeout', 0)), keyttl = keys.ttl_argument(6),
-},
-epoch = text(whole(8, 'epoch', 0)), created = text(whole(9, 'created', 0)), decided = whole(11, 'decided', 0),
-outcome = {
-verdict = verdict, override = override, phase = override ~= '' and override or verdict, reason = ARGV[13],
-met = text(whole(14, 'met', 0)), checks = ARGV[15],
-},
-}
-end
-local function revive(object, lost)
-revive_latch(object, lost.spec, begin_epoch, lost.epoch, lost.created, ARGV[7])
-for field, value in pairs(lost.outcome) do
-change(object, field, value)
-end
-if lost.decided > 0 then
-change(object, lost.outcome.verdict == 'Open' and 'opened' or 'failed', text(lost.decided))
-end
-set_deadline(object)
-record(object, 'restored', '', '', '', 'for ' .. lost.spec.owner)
-advance(object)
-end
+local GATE, set_deadline = lib.gate.GATE, lib.gate.set_deadline
+local import = lib.latch_lifecycle.import
 operation('gate_import', GROWS, function()
-local lost = read_arguments()
-local object = latch_for(nil, GATE)
-local code = restore(object, tonumber(lost.epoch), function() revive(object, lost) end, finish)
-return {code, until_moment(deadline(object)), object.epoch or '', lost.spec.owner, code == 'restored' and 1 or 0}
+return import(GATE, function(object)
+set_deadline(object)
+return ''
+end)
 end)
 end
 do

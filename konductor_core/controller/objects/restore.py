@@ -18,14 +18,10 @@ from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.flows.maintenance.restore import (
-    RecoveredBarrier,
-    RecoveredGate,
-    RecoveredLease,
-    RecoveredPermits,
-    RecoveredWaitGroup,
-)
-from konductor_core.models import BarrierSpec, Check, GateSpec, LockSpec, Pause, SemaphoreSpec, WaitGroupSpec
+from konductor_core.flows.maintenance.restore import RecoveredState
+from konductor_core.models import STATUSES, BarrierSpec, LockSpec, Pause, SemaphoreSpec, Status
+from konductor_core.models.base import fields_of, json_name, shape_of
+from konductor_core.models.storing import encode_status
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values.durations import DEFAULT_TTL, to_ms, to_text
 from konductor_core.values.members import member_name
@@ -37,7 +33,6 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.faults import Faults
     from konductor_core.controller.watches.view import Resource, View
-    from konductor_core.flows.maintenance.restore import RecoveredState
     from konductor_core.models import Spec
     from konductor_core.values.identity import ObjectRef
 
@@ -172,15 +167,17 @@ def recover(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState | Non
     """Return the state that can be restored from a status, or None, and a phrase about what is lost, or empty text."""
     if not status.get("epoch") or not status.get("createdAt"):
         return None, ""
+    if isinstance(spec, BarrierSpec) and spec.cyclic != ("cycle" in status):
+        return None, ""  # a barrier whose `cyclic` has changed starts a new epoch
+    model = STATUSES[spec.kind]
+    state = RecoveredState(encode_status(model, status), {})
+    for field in fields_of(model):
+        if item_model := shape_of(field).of:
+            rows = [encode_status(item_model, item) for item in status.get(json_name(field)) or []]
+            state.lists[field.name] = [row for row in rows if row]  # waiters, for one, have no restored field
     if isinstance(spec, SemaphoreSpec | LockSpec):
-        return _permits(status, spec)
-    if isinstance(spec, WaitGroupSpec):
-        return _waitgroup(status)
-    if isinstance(spec, GateSpec):
-        return _gate(status), ""
-    if isinstance(spec, BarrierSpec) and spec.cyclic == ("cycle" in status):
-        return _barrier(status)
-    return None, ""  # a barrier whose `cyclic` has changed starts a new epoch
+        return _with_leases(state, status, spec)
+    return state, " and ".join(_losses_of_latch(status))
 
 
 def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState | None, str]:
@@ -191,143 +188,68 @@ def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState
     """
     if not status.get("epoch") or not status.get("createdAt"):
         return None, ""
-    epoch, created_ms, keys = status["epoch"], moment_ms(status["createdAt"]), status.get("keys") or []
-    if isinstance(spec, SemaphoreSpec | LockSpec):
-        listed = sum(any(map(row.get, _USES)) or _pause(row, row["key"]) is not None for row in keys)
-        missing, pause_ms, losses = int(status.get("keysBusy", 0)) - listed, 0, ""
-        if missing > 0:
-            pause_ms = to_ms(status.get("longestTTL", spec.ttl_ms / 1000))
-            losses = (
-                f"its status did not list {missing} of {missing + listed} keys in use: it grants nothing for "
-                f"{to_text(pause_ms)}, the longest TTL of their leases"
-            )
-        return RecoveredPermits(epoch, created_ms, pause_ms=pause_ms, pause=_pause(status, "")), losses
-    missing = int(status.get("keysTotal", 0)) - len(keys)
-    losses = f"{missing} of its {missing + len(keys)} keys, which its status did not list, are lost"
-    state: RecoveredState = RecoveredBarrier(epoch, created_ms, "Waiting")
-    if isinstance(spec, WaitGroupSpec):
-        state = RecoveredWaitGroup(epoch, created_ms, round=1, added=0, anonymous=0)
-    elif isinstance(spec, GateSpec):
-        state = RecoveredGate(epoch, created_ms, "Waiting")
-    return state, losses if missing > 0 else ""
-
-
-def _permits(status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec) -> tuple[RecoveredPermits, str]:
-    leases = tuple(
-        RecoveredLease(
-            holder=each["holder"],
-            token=int(each["token"]),
-            permits=int(each["permits"]),
-            since_ms=moment_ms(each["since"]),
-            ttl_ms=to_ms(each["ttl"]) if "ttl" in each else spec.ttl_ms,
-            pod=Owner(each.get("pod", ""), within=each.get("within", "")).place,
-            uid=each.get("uid", ""),
-            node=each.get("node", ""),
-            client=each.get("client", ""),
-            is_hold=each.get("hold", False),
-            members=tuple(map(_member, each.get("members") or [])),
-            slots=tuple(each.get("slots") or ()),
-        )
-        for each in status.get("holders") or []
+    state, keys = RecoveredState(encode_status(Status, status), {}), status.get("keys") or []
+    if not isinstance(spec, SemaphoreSpec | LockSpec):
+        return state, _unlisted(status, "keys")
+    state.fields["paused"] = _stored_pause(status, "")
+    listed = sum(any(map(row.get, _USES)) or bool(_stored_pause(row, row["key"])) for row in keys)
+    missing = int(status.get("keysBusy", 0)) - listed
+    if missing <= 0:
+        return state, ""
+    delay_ms = to_ms(status.get("longestTTL", spec.ttl_ms / 1000))
+    return state._replace(delay_ms=delay_ms), (
+        f"its status did not list {missing} of {missing + listed} keys in use: it grants nothing for "
+        f"{to_text(delay_ms)}, the longest TTL of their leases"
     )
-    missing = int(status.get("holdersTotal", 0)) - len(leases)
-    losses = f"{missing} of its {missing + len(leases)} leases, which its status did not list, have ended"
-    pause_ms = 0
-    if missing > 0 and isinstance(spec, SemaphoreSpec) and spec.slots:
-        pause_ms = max(spec.ttl_ms, *(lease.ttl_ms for lease in leases), 0) or DEFAULT_TTL
-        losses += f": their slots are not known, so it is paused for {to_text(pause_ms)}"
-    stops = next((str(int(each["token"])) for each in status.get("holders") or [] if "supersededBy" in each), "")
-    state = RecoveredPermits(
-        status["epoch"],
-        moment_ms(status["createdAt"]),
-        leases,
-        done_ms=_moment(status, "doneAt"),
-        executor=status.get("completedBy", ""),
-        result=status.get("result", ""),
-        pause_ms=pause_ms,
-        pause=_pause(status, status.get("key", "")),
-        newest=str(Newest(_moment(status, "newestAt"), status.get("newestUid", ""), stops, status.get("newest", ""))),
-    )
-    return state, losses if missing > 0 else ""
 
 
-def _pause(status: Mapping[str, Any], key: str) -> Pause | None:
-    """Return the pause of a key, or with an empty key that of the whole object."""
+def _with_leases(
+    state: RecoveredState, status: Mapping[str, Any], spec: SemaphoreSpec | LockSpec
+) -> tuple[RecoveredState, str]:
+    """Add what a status has in several fields and Redis in one, and the delay for leases that are not listed."""
+    stops, longest_ms = "", spec.ttl_ms
+    for lease, holder in zip(state.lists["holders"], status.get("holders") or [], strict=True):
+        lease["pod"] = Owner(holder.get("pod", ""), within=holder.get("within", "")).place
+        lease["members"] = "\n".join(map(_member, holder.get("members") or []))
+        longest_ms = max(longest_ms, int(lease.setdefault("ttl", spec.ttl_ms)))
+        if "supersededBy" in holder:
+            stops = str(lease["token"])
+    newest = Newest(moment_ms(status.get("newestAt")), status.get("newestUid", ""), stops, status.get("newest", ""))
+    state.fields.update(latest=str(newest), paused=_stored_pause(status, status.get("key", "")))
+    losses = _unlisted(status, "holders", "leases", "have ended")
+    if losses and isinstance(spec, SemaphoreSpec) and spec.slots:
+        state = state._replace(delay_ms=longest_ms or DEFAULT_TTL)
+        losses += f": their slots are not known, so it is paused for {to_text(state.delay_ms)}"
+    return state, losses
+
+
+def _stored_pause(status: Mapping[str, Any], key: str) -> str:
+    """Return the pause of a key, or with an empty key that of the whole object; nothing if there is none."""
     for pause in status.get("pauses") or []:
         if pause.get("key", "") == key:
-            since_ms, until_ms = _moment(pause, "since"), _moment(pause, "until") or None
-            return Pause(reason=pause.get("reason", ""), by=pause.get("by", ""), since_ms=since_ms, until_ms=until_ms)
-    return None
+            since_ms, until_ms = moment_ms(pause.get("since")), moment_ms(pause.get("until")) or None
+            reason, by = pause.get("reason", ""), pause.get("by", "")
+            return Pause(reason=reason, by=by, since_ms=since_ms, until_ms=until_ms).stored
+    return ""
 
 
 def _member(member: Mapping[str, str]) -> str:
     return member_name(Owner(*(member.get(name, "") for name in ("pod", "uid", "node"))), member.get("client", ""))
 
 
-def _named(status: Mapping[str, Any], field: str) -> tuple[tuple[str, int, str], ...]:
-    return tuple((each["id"], moment_ms(each["at"]), each.get("name", "")) for each in status.get(field) or [])
+def _unlisted(status: Mapping[str, Any], field: str, noun: str = "", fate: str = "are lost") -> str:
+    """Return a phrase on the items that a list of the status was too short for; nothing if it has all."""
+    total = int(status.get(f"{field}Total", 0))
+    missing = total - len(status.get(field) or [])
+    return f"{missing} of its {total} {noun or field}, which its status did not list, {fate}" if missing > 0 else ""
 
 
-def _moment(status: Mapping[str, Any], field: str) -> int:
-    return moment_ms(status[field]) if field in status else 0
-
-
-def _waitgroup(status: Mapping[str, Any]) -> tuple[RecoveredWaitGroup, str]:
-    members, finished = _named(status, "members"), _named(status, "finished")
-    state = RecoveredWaitGroup(
-        epoch=status["epoch"],
-        created_ms=moment_ms(status["createdAt"]),
-        round=int(status["round"]),
-        added=int(status["added"]),
-        anonymous=int(status["anonymous"]),
-        done_ms=_moment(status, "doneAt"),
-        members=members,
-        finished=finished,
-        failed_ms=_moment(status, "failedAt"),
-        reason=status.get("reason", ""),
-        reopened_ms=_moment(status, "reopenedAt"),
-    )
-    losses = []
-    missing = int(status.get("membersTotal", 0)) - len(members)
-    if missing > 0:
-        losses.append(f"{missing} of its {missing + len(members)} members, which its status did not list, are lost")
-    if status.get("finishedTotal", 0) > len(finished):
+def _losses_of_latch(status: Mapping[str, Any]) -> list[str]:
+    losses = [_unlisted(status, "members")]
+    if _unlisted(status, "finished"):
         losses.append("the names of the finished members are lost")
-    return state, " and ".join(losses)
-
-
-def _barrier(status: Mapping[str, Any]) -> tuple[RecoveredBarrier, str]:
-    arrivals = _named(status, "arrivals")
-    decided = status.get("failedAt") if status["phase"] == "Failed" else status.get("openedAt")
-    state = RecoveredBarrier(
-        epoch=status["epoch"],
-        created_ms=moment_ms(status["createdAt"]),
-        phase=status["phase"],
-        arrivals=arrivals,
-        decided_ms=moment_ms(decided) if decided else 0,
-        reason=status.get("reason", ""),
-        cycle=int(status.get("cycle", 1)),
-        reopened_ms=_moment(status, "reopenedAt"),
-        deadline_ms=_moment(status, "deadline"),
-    )
-    losses = []
-    missing = int(status.get("arrivalsTotal", 0)) - len(arrivals)
-    if missing > 0 and status["phase"] == "Waiting":
-        losses.append(f"{missing} of its {missing + len(arrivals)} arrivals, which its status did not list, are lost")
-    if state.cycle > 1:
+    if status.get("phase") == "Waiting":  # a barrier that has opened or failed does not count any more
+        losses.append(_unlisted(status, "arrivals"))
+    if status.get("cycle", 1) > 1:
         losses.append("the arrivals of its earlier cycles are lost")
-    return state, " and ".join(losses)
-
-
-def _gate(status: Mapping[str, Any]) -> RecoveredGate:
-    decided = {"Open": status.get("openedAt"), "Failed": status.get("failedAt")}.get(status["verdict"])
-    return RecoveredGate(
-        epoch=status["epoch"],
-        created_ms=moment_ms(status["createdAt"]),
-        verdict=status["verdict"],
-        decided_ms=moment_ms(decided) if decided else 0,
-        override=status.get("override", ""),
-        reason=status.get("reason", ""),
-        met=int(status.get("met", 0)),
-        checks=tuple(Check(**each) for each in status.get("checks") or []),
-    )
+    return [loss for loss in losses if loss]

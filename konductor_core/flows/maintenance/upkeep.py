@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.flows.opening import barriers, waitgroups
 from konductor_core.flows.opening.latches import waiter_name
-from konductor_core.flows.protocol.objects import compact
 from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.flows.protocol.unreadable import reads
+from konductor_core.models.storing import compact
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code

@@ -155,8 +155,10 @@ def evaluate(keys: ObjectKeys, epoch: str, spec: GateSpec, verdict: Verdict) -> 
 
     It does not if the gate has had a new epoch, new conditions or a verdict since.
     """
-    conditions = objects.arguments(spec)[0]
-    checks = objects.compact([each.to_dict() for each in verdict.checks])
+    from konductor_core.models.storing import compact, encode_spec  # slow to import, and waiters need no models
+
+    conditions = encode_spec(spec)["conditions"]
+    checks = compact([each.to_dict() for each in verdict.checks])
     args = (epoch, conditions, verdict.phase, verdict.met, verdict.reason, checks)
     answer = yield Call(EVALUATE, keys.meta, args)
     return bool(answer.reply[0] == Code.UPDATED)

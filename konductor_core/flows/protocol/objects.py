@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, cast
 
 from konductor_core import models
 from konductor_core.errors import InvalidInput, NotFound, Owned
+from konductor_core.flows.protocol.records import to_record, to_words
 from konductor_core.flows.protocol.steps import Answer, Call, Command, Flow
 from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.storage import keys as layout
@@ -28,13 +29,11 @@ if TYPE_CHECKING:
 __all__ = [
     "Defined",
     "absent",
-    "arguments",
-    "compact",
+    "call",
     "define",
     "delete",
     "events",
     "find",
-    "finish",
     "list_objects",
     "reset",
     "resolve",
@@ -71,45 +70,16 @@ def absent(keys: ObjectKeys) -> NotFound:
     return NotFound(f"{keys.id} does not exist in namespace {keys.namespace}", hint=hint)
 
 
-def _call(keys: ObjectKeys, verb: str, *args: str | int) -> Flow[Answer]:
-    """Call the function that does `verb` to objects of this kind."""
+def call(keys: ObjectKeys, verb: str, *args: str | int) -> Flow[Answer]:
+    """Call the function that does `verb` to objects of this kind.
+
+    The call is repeated until it has ended all leases and waits that it has to: each ends a few thousand.
+    """
     function = FUNCTIONS.get(f"{_MECHANISM[keys.kind]}_{verb}") or FUNCTIONS[f"latch_{verb}"]
-    return (yield from finish(Call(function, keys.meta, args)))
-
-
-def finish(call: Call) -> Flow[Answer]:
-    """Repeat a call until it has ended all leases and waits that it has to: each call ends a few thousand."""
     while True:
-        answer: Answer = yield call
+        answer: Answer = yield Call(function, keys.meta, args)
         if answer.reply[0] != Code.UNFINISHED:
             return answer
-
-
-def arguments(spec: Spec) -> tuple[str | int, ...]:
-    """Return a spec as arguments of the functions. That of the TTL of keys is 0 for an object that is not keyed."""
-    key_ttl_ms = spec.key_ttl_ms or 0
-    on_failure = "Fail" if getattr(spec, "on_failure", "") == "Fail" else ""
-    match spec:
-        case models.SemaphoreSpec() | models.LockSpec():
-            window_ms, cap = (getattr(spec, name, None) or 0 for name in ("window_ms", "max_per_namespace"))
-            conflict = getattr(spec, "on_conflict", "Queue").removeprefix("Queue")
-            terms = (spec.permits, spec.ttl_ms, spec.policy, spec.max_bypass_ms, key_ttl_ms, window_ms, cap, conflict)
-            overrides = (f" {override}" for override in getattr(spec, "overrides", ()))
-            return (*terms, " ".join(getattr(spec, "slots", ())), "".join(overrides))
-        case models.BarrierSpec():
-            return (spec.expected, spec.quorum or 0, spec.timeout_ms or 0, int(spec.cyclic), key_ttl_ms, on_failure)
-        case models.GateSpec():
-            conditions = compact([each.to_dict() for each in spec.conditions])
-            return (conditions, len(spec.conditions), spec.timeout_ms or 0, key_ttl_ms)
-        case _:
-            return (key_ttl_ms, on_failure)
-
-
-def compact(value: object) -> str:
-    """Return JSON without spaces, with sorted keys: the same text for the same value."""
-    import json
-
-    return json.dumps(value, sort_keys=True, separators=(",", ":"))
 
 
 def find(keys: ObjectKeys, seconds: float = inf) -> Flow[ObjectKeys | None]:
@@ -134,11 +104,12 @@ def define(keys: ObjectKeys, spec: Spec, labels: Mapping[str, str] | None, owner
     Raises `InvalidInput` for labels that Kubernetes would refuse, for a key, which has the spec of its object, and
     where `keyed` or a `window` would come or go.
     """
-    from konductor_core.values.labels import check_labels  # few programs define objects
+    from konductor_core.models.storing import compact, encode_spec  # few programs define objects
+    from konductor_core.values.labels import check_labels
 
     if keys.key:
         raise InvalidInput(f"{keys.id} is a key of {keys.parent.id}, and has its spec: define that")
-    answer = yield from _call(keys, "define", owner, compact(check_labels(labels)), *arguments(spec))
+    answer = yield from call(keys, "define", owner, compact(check_labels(labels)), *to_words(encode_spec(spec)))
     code, _, epoch, current = answer.reply
     if code == Code.OWNED:
         raise _owned(keys, "change")
@@ -160,7 +131,7 @@ def _owned(keys: ObjectKeys, verb: str) -> Owned:
 
 def delete(keys: ObjectKeys, owner: str) -> Flow[bool]:
     """Delete the object; return False if there was none. Raises `Owned` for an object of a custom resource."""
-    answer = yield from _call(keys, "delete", new_request_id(), owner)
+    answer = yield from call(keys, "delete", new_request_id(), owner)
     if answer.reply[0] == Code.OWNED:
         raise _owned(keys, "delete")
     return bool(answer.reply[0] == Code.DELETED)
@@ -168,7 +139,7 @@ def delete(keys: ObjectKeys, owner: str) -> Flow[bool]:
 
 def reset(keys: ObjectKeys, detail: str = "") -> Flow[str]:
     """Start a new epoch and return it. The history has the `detail`. Raises `NotFound`."""
-    answer = yield from _call(keys, "reset", new_request_id(), detail)
+    answer = yield from call(keys, "reset", new_request_id(), detail)
     if answer.reply[0] == Code.ABSENT:
         raise absent(keys)
     return str(answer.reply[2])
@@ -194,7 +165,7 @@ def events(keys: ObjectKeys, limit: int, since_id: str | None) -> Flow[list[Even
         rows = rows[::-1]
     else:
         rows = yield Command(("XRANGE", keys.events, f"({since_id}", "+", "COUNT", limit))
-    return [_event(row[0], _pairs(row[1])) for row in rows]
+    return [_event(row[0], row[1] if isinstance(row[1], dict) else to_record(row[1])) for row in rows]
 
 
 def _event(entry: str, fields: dict[str, str]) -> Event:
@@ -210,9 +181,3 @@ def _event(entry: str, fields: dict[str, str]) -> Event:
         detail=fields.get("detail") or None,
         slots=tuple(fields.get("slots", "").split()),
     )
-
-
-def _pairs(flat: Any) -> dict[str, str]:  # noqa: ANN401 - a reply
-    if isinstance(flat, dict):
-        return flat
-    return dict(zip(flat[::2], flat[1::2], strict=True))

@@ -11,7 +11,6 @@ from konductor_core.controller.datastore import store
 from konductor_core.controller.objects import reconcile
 from konductor_core.controller.objects.restore import recover_keyed
 from konductor_core.errors import LeaseLost, NotFound, WouldBlock
-from konductor_core.flows.maintenance.restore import RecoveredPermits
 from konductor_core.models import MutexSpec
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -123,6 +122,5 @@ async def test_an_object_with_unlisted_holders_grants_nothing_until_their_leases
 def test_a_longest_ttl_without_an_end_pauses_an_object_for_years() -> None:
     status = {"epoch": "1", "createdAt": "2026-12-17T00:00:00Z", "keysBusy": 1, "longestTTL": "87600h"}
     state, losses = recover_keyed(status, MutexSpec(keyed=True))
-    assert isinstance(state, RecoveredPermits)
-    assert state.pause_ms == 87_600 * 3_600_000
+    assert state.delay_ms == 87_600 * 3_600_000
     assert losses.startswith("its status did not list 1 of 1 keys in use")

@@ -10,7 +10,6 @@ import pytest
 from konductor_core import AsyncKonductor
 from konductor_core.controller.objects.restore import INTERVAL, recover
 from konductor_core.flows.acquisition.leases import RETRY
-from konductor_core.flows.maintenance.restore import RecoveredBarrier, RecoveredPermits
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
@@ -211,10 +210,9 @@ def test_nothing_is_recovered_from_a_status_without_an_epoch() -> None:
 def test_leases_missing_from_the_status_are_reported_as_lost() -> None:
     holder = {"holder": "a", "permits": 2, "token": 7, "since": "2026-11-23T10:00:01Z", "ttl": "30s"}
     remains, losses = recover(status(holders=[holder], holdersTotal=3), SemaphoreSpec(permits=1))
-    assert isinstance(remains, RecoveredPermits)
-    assert (remains.epoch, remains.created_ms) == ("1795420788000000", 1795428000250)
-    (lease,) = remains.leases
-    assert (lease.token, lease.permits, lease.since_ms, lease.ttl_ms) == (7, 2, 1795428001000, 30_000)
+    assert (remains.fields["epoch"], remains.fields["created"]) == ("1795420788000000", 1795428000250)
+    (lease,) = remains.lists["holders"]
+    assert (lease["token"], lease["permits"], lease["since"], lease["ttl"]) == (7, 2, 1795428001000, 30_000)
     assert losses == "2 of its 3 leases, which its status did not list, have ended"
 
 
@@ -222,8 +220,7 @@ def test_arrivals_missing_from_the_status_are_reported_as_lost_unless_the_barrie
     arrivals = [{"id": "a", "at": "2026-11-23T10:00:01Z", "name": "extract"}]
     waiting = status(phase="Waiting", arrivals=arrivals, arrivalsTotal=2)
     remains, losses = recover(waiting, BarrierSpec(expected=3))
-    assert isinstance(remains, RecoveredBarrier)
-    assert remains.arrivals == (("a", 1795428001000, "extract"),)
+    assert remains.lists["arrivals"] == [{"id": "a", "at": 1795428001000, "name": "extract"}]
     assert losses == "1 of its 2 arrivals, which its status did not list, are lost"
     opened = {**waiting, "phase": "Open", "openedAt": "2026-11-23T10:00:02Z"}
     assert recover(opened, BarrierSpec(expected=3))[1] == ""

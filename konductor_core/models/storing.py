@@ -1,0 +1,138 @@
+"""The fields of models as Redis stores them: named texts. Define, read and restore all follow from this.
+
+The field `key_ttl_ms` is `keyttl` there, and so on, unless `stored` or `restored` in its metadata gives another name.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import MISSING, fields
+from datetime import datetime
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, TypeVar
+
+from konductor_core.models.base import Model, Spec, json_name, shape_of
+from konductor_core.values.durations import to_ms
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from dataclasses import Field
+
+Record: TypeAlias = dict[str, str | int]
+M = TypeVar("M", bound=Model)
+
+
+class Codec(NamedTuple):
+    """Turns the value of a field into its text in Redis, and back."""
+
+    encode: Callable[[Any], str | int]
+    decode: Callable[[Any], Any]
+
+
+class _Storage(NamedTuple):
+    name: str = ""
+    unset: str = ""
+    codec: Codec | None = None
+    is_restored: bool = False
+
+
+_TEXT: Final = Codec(str, str)
+_CODECS: Final = {
+    "integer": Codec(int, int),
+    "duration": Codec(int, int),
+    "time": Codec(int, lambda ms: int(float(ms))),  # the score of a sorted set may be written as a float
+    "boolean": Codec(int, lambda text: text == "1"),
+    "slots": Codec(" ".join, lambda names: tuple(names.split())),
+    **dict.fromkeys(("string", "choice", "name", "namespace"), _TEXT),
+}
+
+
+def stored(name: str = "", *, unset: str = "", codec: Codec | None = None) -> dict[str, Any]:
+    """Return the metadata of a field with another name in Redis, a text for "not set", or a format of its own."""
+    return {"storage": _Storage(name, unset, codec)}
+
+
+def restored(name: str = "", *, codec: Codec | None = None) -> dict[str, Any]:
+    """Return the metadata of a field of a status that a restore writes back to Redis."""
+    return {"storage": _Storage(name, codec=codec, is_restored=True)}
+
+
+def compact(value: object) -> str:
+    """Return JSON without spaces, with sorted keys: the same text for the same value."""
+    return json.dumps(value, sort_keys=True, separators=(",", ":"))
+
+
+def json_list(of: type[Model]) -> Codec:
+    """Return the format of a tuple of models that is stored as JSON."""
+    return Codec(
+        lambda items: compact([item.to_dict() for item in items]),
+        lambda text: tuple(of(**item) for item in json.loads(text)),
+    )
+
+
+class StoredField(NamedTuple):
+    """A field of a model, and its form in Redis. Define or restore send it if it `is_written`."""
+
+    field: Field[Any]
+    codec: Codec
+    unset: str
+    is_written: bool
+
+
+def stored_fields(model: type[Model]) -> dict[str, StoredField]:
+    """Return the fields of a model that have a form in Redis, by their names there."""
+    by_name = {}
+    for field in fields(model):
+        storage = field.metadata.get("storage", _Storage())
+        codec = storage.codec or _CODECS.get(shape_of(field).form)
+        # A spec's `keyed` follows from `keyttl`. The hash has a field of that name too, with the version of the spec.
+        if codec and field.name != "keyed":
+            name = storage.name or field.name.removesuffix("_ms").replace("_", "")
+            by_name[name] = StoredField(field, codec, storage.unset, storage.is_restored or issubclass(model, Spec))
+    return by_name
+
+
+if not TYPE_CHECKING:  # mypy does not take the class of a model for hashable
+    stored_fields = cache(stored_fields)
+
+
+def encode_spec(spec: Spec) -> Record:
+    """Return all fields of a spec as Redis stores them."""
+    record: Record = {name: getattr(spec, name) for name in spec._derived}  # noqa: SLF001 - not for users
+    for name, (field, codec, unset, _) in stored_fields(type(spec)).items():
+        value, shape = getattr(spec, field.name), shape_of(field)
+        is_default_choice = shape.form == "choice" and shape.sparse and value == field.default
+        record[name] = unset if value is None or is_default_choice else codec.encode(value)
+    return record
+
+
+def encode_status(model: type[Model], document: Mapping[str, Any]) -> Record:
+    """Return the `restored` fields in the JSON of a status, or of an item of its lists, as Redis stores them."""
+    record = {}
+    for name, (field, codec, _, is_written) in stored_fields(model).items():
+        value, shape = document.get(json_name(field)), shape_of(field)
+        if value is None or value is False or not is_written:
+            continue
+        if shape.form == "time":
+            value = round(datetime.fromisoformat(value).timestamp() * 1000)
+        elif shape.form == "duration":
+            value = to_ms(value)
+        elif shape.of:
+            value = [shape.of(**item) for item in value]
+        record[name] = codec.encode(value)
+    return record
+
+
+def decode(model: type[M], record: Mapping[str, Any], /, **given: Any) -> M:  # noqa: ANN401 - any field's value
+    """Return the model of a record. The `given` values take the place of stored ones. Unknown names are ignored."""
+    for name, (field, codec, unset, _) in stored_fields(model).items():
+        if field.name in given:
+            continue
+        text = record.get(name)
+        if text not in (None, "", unset):
+            given[field.name] = codec.decode(text)
+        elif text == "" and shape_of(field).form == "string":
+            given[field.name] = ""
+        elif field.default is MISSING and shape_of(field).form == "integer":
+            given[field.name] = 0  # a counter is stored with its first count
+    return model(**given)

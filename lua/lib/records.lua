@@ -1,0 +1,67 @@
+-- Named fields in arguments and replies. flows/protocol/records.py is the other side.
+--
+-- The build takes the names from the models. FIELDS has lists: `permit_spec`, `barrier_spec` and so on for specs;
+-- `permit_state` and so on, `holder` and `arrival` for what is restored. IS_NUMBER has those of whole numbers.
+
+--@export FIELDS, records
+
+--@fields
+
+local records = {}
+
+-- Returns the record in the arguments from ARGV[first] on, and the lists of records that follow it, by their names.
+-- Empty fields are left out. Fails for a wrong number, so call it before the first write.
+function records.read(first)
+  local head, lists = {}, {}
+  local record = head
+  for i = first + 1, #ARGV, 2 do
+    local name, value = ARGV[i - 1], ARGV[i]
+    if name == '+' then
+      record = {}
+      lists[value] = lists[value] or {}
+      table.insert(lists[value], record)
+    elseif value ~= '' then
+      record[name] = IS_NUMBER[name] and text(whole(i, name, 0)) or value
+    end
+  end
+  return head, lists
+end
+
+-- Appends the names and values of a record to a list, and returns the list. Fields that are false are left out.
+function records.append(list, record)
+  for name, value in pairs(record) do
+    if value then
+      list[#list + 1], list[#list + 2] = name, value
+    end
+  end
+  return list
+end
+
+-- Writes a record into a hash.
+function records.write(key, record)
+  call('HSET', key, unpack(records.append({}, record)))
+end
+
+-- Returns some fields of a hash as a record.
+function records.load(key, names)
+  local record = {}
+  for i, value in ipairs(weigh(call('HMGET', key, unpack(names)))) do
+    record[names[i]] = value or nil
+  end
+  return record
+end
+
+-- Returns rows as a table for a reply, or nil if there are none: the names of the columns, and then all values.
+function records.tabulate(rows, columns)
+  if #rows == 0 then
+    return nil
+  end
+  local values, count = {table.concat(columns, ' ')}, 1
+  for _, row in ipairs(rows) do
+    for i = 1, #columns do
+      values[count + i] = row[columns[i]] or ''
+    end
+    count = count + #columns
+  end
+  return values
+end
