@@ -1,12 +1,11 @@
 -- Reads one gate as a snapshot. A deadline that has passed is applied first.
 -- KEY: object
 -- ARGV: waiters_limit
--- REPLY: code next_change_ms now_ms waiting fields_count (field value)*
--- REPLY: waiters_count (request who)*
+-- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; the list is bounded, the count is not.
 
---@import gate: GATE, advance, deadline
---@import latch: finish, waiting
+--@import gate: GATE, advance
+--@import latch: finish
 --@import latch_lifecycle: latch_for
 --@import snapshot: snapshot
 
@@ -18,6 +17,5 @@ operation('gate_read', FREES, function()
   end
   advance(object)
   finish(object)
-  local head = {READ, until_moment(deadline(object)), text(NOW), waiting(object)}
-  return snapshot(object, head, nil, 0, waiters_limit)
+  return snapshot(object, GATE, waiters_limit, {})
 end)

@@ -30,7 +30,9 @@ operation('keys_read', FREES, function()
   local function append(key)
     KEY, OBJECTS = parent .. '/' .. key, {}
     local row = read()
-    values = values + #row
+    for _, value in ipairs(row) do
+      values = values + (type(value) == 'table' and #value or 1)
+    end
     if row[1] ~= READ then
       key_lists.remove(parent, key)
       return false

@@ -1,49 +1,35 @@
 -- Reads one object as a snapshot. Expired leases are freed first.
 -- KEY: object
 -- ARGV: holders_limit waiters_limit
--- REPLY: code next_change_ms now_ms in_use holders_total waiters_total fields_count (field value)*
--- REPLY: own_pause parents_pause
--- REPLY: holders_count (holder expires_ms token permits since ttl pod uid node claim client hold members slots)*
--- REPLY: waiters_count (holder request permits priority since pod followers)*
--- REPLY: members and followers are names of members, one on each line
--- REPLY: namespaces_count (namespace in_use waiting)*
--- REPLY: listening listeners_count (request who)*
+-- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; lists are bounded, totals are not.
 
 --@import finish: finish, next_moment
 --@import journal: read_fields
---@import listeners: append_listeners, listening
+--@import listeners: listeners_of, listening
 --@import membership: membership
 --@import names: lease_key
 --@import pauses: pauses
 --@import permits: in_use, object_for
---@import requests: followers_of, request_of
+--@import records: FIELDS, records
+--@import requests: followers_of, request_of, waiter_row
 --@import shares: shares
 
 local NAMESPACES = 100
 
-local function append(reply, values)
-  for _, value in ipairs(values) do
-    reply[#reply + 1] = value
+-- Returns the holders in order of expiry, each with the fields of its hash.
+local function holders_of(object, limit)
+  local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {}
+  local fields = {'claim', 'shared', 'listed', 'guestpod', 'guestuid', unpack(FIELDS.holder)}
+  for i = 1, #scored, 2 do
+    local row = records.load(lease_key(object, scored[i]), fields)
+    local lease = (row.shared or row.listed) and membership.read(object, scored[i])
+    row.holder, row.expires = scored[i], score_of(scored[i + 1]) < math.huge and scored[i + 1]
+    row.pod, row.uid = row.guestpod or row.pod, row.guestuid or row.uid
+    row.members = lease and table.concat(membership.list(lease), '\n')
+    rows[#rows + 1] = row
   end
-end
-
--- Appends the number of holders, then the holders in order of expiry, each with the fields of its hash.
-local function append_holders(reply, object, limit)
-  local rows = members(object.leases, 0, limit, 'WITHSCORES')
-  reply[#reply + 1] = #rows / 2
-  for i = 1, #rows, 2 do
-    local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-      'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots', 'listed'))
-    t[5], t[6] = t[12] or t[5], t[13] or t[6]
-    local lease = (t[11] or t[15]) and membership.read(object, rows[i])
-    t[11] = lease and table.concat(membership.list(lease), '\n')
-    append(reply, {rows[i], rows[i + 1]})
-    t[12] = t[14]
-    for field = 1, 12 do
-      reply[#reply + 1] = t[field] or ''
-    end
-  end
+  return records.tabulate(rows, {'expires', 'claim', 'members', unpack(FIELDS.holder)})
 end
 
 local function followers_text(request)
@@ -56,22 +42,21 @@ end
 
 -- Returns the waiters in the order in which they will be served.
 local function waiters_of(object, limit)
-  local list = {}
+  local rows = {}
   for _, holder in ipairs(members(object.queue, 0, limit)) do
     local request = request_of(object, holder)
-    for _, item in ipairs(request and request.items or {}) do
-      if item.id == object.id then
-        append(list, {request.holder, request.id, text(item.permits), text(request.priority), text(request.since),
-          request.pod, followers_text(request)})
-      end
+    local row = waiter_row(request, object.id)
+    if row then
+      row.followers = followers_text(request)
+      rows[#rows + 1] = row
     end
   end
-  return list
+  return records.tabulate(rows, {'holder', 'request', 'permits', 'priority', 'since', 'pod', 'followers'})
 end
 
--- Appends the use of each namespace, the largest first, if the object has a cap or has had guests. Of an RWMutex, a
+-- Returns the use of each namespace, the largest first, if the object has a cap or has had guests. Of an RWMutex, a
 -- writer counts as one.
-local function append_namespaces(reply, object)
+local function namespaces_of(object)
   local used, waiting, names = {}, {}, {}
   if object.cap or call('HGET', object.meta, 'shared') then
     local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
@@ -87,10 +72,11 @@ local function append_namespaces(reply, object)
   table.sort(names, function(one, other)
     return (used[one] or 0) > (used[other] or 0) or used[one] == used[other] and one < other
   end)
-  reply[#reply + 1] = math.min(#names, NAMESPACES)
+  local rows = {}
   for i = 1, math.min(#names, NAMESPACES) do
-    append(reply, {names[i], used[names[i]] or 0, waiting[names[i]] or 0})
+    rows[i] = {namespace = names[i], inuse = used[names[i]], waiting = waiting[names[i]]}
   end
+  return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
 end
 
 operation('permit_read', FREES, function()
@@ -111,20 +97,18 @@ operation('permit_read', FREES, function()
   if #OBJECTS > opened then
     finish() -- they have left the queues of further objects
   end
-  local fields = read_fields(object.meta)
-  local reply = {
-    READ, until_moment(next_moment(object)), text(NOW), in_use(object),
-    object.window and 0 or call('ZCARD', object.leases), call('ZCARD', object.queue), #fields / 2,
+  local reply = {READ, until_moment(next_moment(object))}
+  local snapshot = {
+    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters,
+    waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
   }
-  append(reply, fields)
-  append(reply, {pauses.both(object)})
-  append_holders(reply, object, object.window and 0 or holders_limit)
-  reply[#reply + 1] = #waiters / 7
-  append(reply, waiters)
-  append_namespaces(reply, object)
-  -- Some waiters of a once only wait until it is done, and stand in no queue.
-  local is_once = string.sub(object.id, 1, 5) == 'once/'
-  reply[#reply + 1] = is_once and listening(object.meta) or 0
-  append_listeners(reply, object.meta, is_once and waiters_limit or 0)
-  return reply
+  if not object.window then -- a start is not held
+    snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
+  end
+  snapshot.namespaces = namespaces_of(object)
+  if string.sub(object.id, 1, 5) == 'once/' then -- some waiters only wait until it is done, and stand in no queue
+    snapshot.listening = listening(object.meta)
+    snapshot.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+  end
+  return records.append(reply, snapshot)
 end)

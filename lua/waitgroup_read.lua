@@ -1,16 +1,11 @@
 -- Reads one wait group as a snapshot.
 -- KEY: object
 -- ARGV: members_limit waiters_limit
--- REPLY: code next_change_ms now_ms counter waiting members finished fields_count (field value)*
--- REPLY: members_count (member at_ms name)*
--- REPLY: waiters_count (request who)*
--- REPLY: coming_count (id name failure)*
--- REPLY: finished_count (member at_ms name)*
+-- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; the list is bounded, the count is not.
 
---@import latch: waiting
 --@import latch_lifecycle: latch_for
---@import snapshot: append_named, snapshot
+--@import snapshot: named_rows, snapshot
 --@import waitgroup: WAITGROUP, counter
 
 operation('waitgroup_read', FREES, function()
@@ -20,11 +15,10 @@ operation('waitgroup_read', FREES, function()
     return {ABSENT, -1}
   end
   local uncounted = call('ZCOUNT', object.finished, 0, 0)
-  local head = {
-    READ, -1, text(NOW), counter(object), waiting(object), call('ZCARD', object.members),
-    call('ZCARD', object.finished) - uncounted,
-  }
-  local reply = snapshot(object, head, object.members, limit, waiters_limit, object.finished)
-  append_named(reply, object, object.finished, limit, uncounted)
-  return reply
+  return snapshot(object, WAITGROUP, waiters_limit, {
+    counter = counter(object),
+    members = named_rows(object, object.members, limit), memberstotal = call('ZCARD', object.members),
+    finished = named_rows(object, object.finished, limit, uncounted),
+    finishedtotal = call('ZCARD', object.finished) - uncounted,
+  })
 end)

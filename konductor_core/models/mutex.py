@@ -50,7 +50,8 @@ class MutexStatus(PermitStatus):
     spec: MutexSpec = field(metadata=nested_spec())
     newest: str = field(default="", metadata=text("With onConflict, the holder of the newest request.", sparse=True))
     newest_ms: int | None = field(
-        default=None, metadata=moment("The time of its Job, else that of the request.", name="newestAt")
+        default=None,
+        metadata=moment("The time of its Job, else that of the request.", name="newestAt") | stored("newestat"),
     )
     newest_uid: str = field(default="", metadata=text("The uid of its Job or pod.", sparse=True))
 

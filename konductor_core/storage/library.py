@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_b8fed14f11"
+NAME: Final = "konductor_9d0b1ca525"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

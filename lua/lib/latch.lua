@@ -7,7 +7,7 @@
 --@import names: id_of, waiters_key
 --@import retries: memory_key, next_epoch, recall
 --@export answered, await_creation, begin_life, change, clear_fields, finish, latch, look_again, note_name, number
---@export open_for, register, tell, tell_progress, unregister, waiting
+--@export open_for, register, tell, tell_progress, unregister
 --@export is_whole
 
 -- True for a keyed object itself. Only its keys wait, open and fail.
@@ -111,10 +111,6 @@ local function unregister(object, request)
   end
 end
 
-local function waiting(object)
-  return listening(object.meta)
-end
-
 -- How long ago an open latch has opened; 0 if it was opened manually.
 local function open_for(object, field)
   local opened = number(object, field)
@@ -166,7 +162,7 @@ end
 
 -- Lets an unused key end by itself, but not before its deadline, nor while it is waited for.
 local function keep(object)
-  local count = waiting(object)
+  local count = listening(object.meta)
   local moment = NOW + math.max(number(object, 'keyttl'), count > 0 and WAITER_TTL or 0)
   moment = math.max(moment, number(object, 'deadline'))
   key_lists.keep_until(object, moment, {object.meta, object.events, unpack(object.parts)})

@@ -2,7 +2,7 @@
 
 --@import journal: drop_past, record
 --@import names: names_key, waiters_key
---@export append_listeners, drop_listener, drop_listeners, end_waits, keep_listener, listening
+--@export drop_listener, drop_listeners, end_waits, keep_listener, listeners_of, listening
 
 local ENDED_READ = 200
 local ENDED_RECORDED = 50
@@ -42,26 +42,23 @@ local function listening(meta)
   return call('ZCOUNT', waiters_key(meta), '(' .. text(NOW), '+inf')
 end
 
--- Appends up to `limit` living listeners to a reply: their number, then for each its request, start and name. Returns
--- their number.
-local function append_listeners(reply, meta, limit)
-  local ids = members_between(waiters_key(meta), '(' .. text(NOW), '+inf', limit)
-  reply[#reply + 1] = #ids
+-- Returns up to `limit` living listeners, each with its `request` and, as `who`, its start and name.
+local function listeners_of(meta, limit)
+  local ids, rows = members_between(waiters_key(meta), '(' .. text(NOW), '+inf', limit), {}
   for first = 1, #ids, PAGE do
     local names = weigh(call('HMGET', names_key(meta), unpack(ids, first, math.min(#ids, first + PAGE - 1))))
     for i, name in ipairs(names) do
-      reply[#reply + 1], reply[#reply + 2] = ids[first + i - 1], name or ''
+      rows[#rows + 1] = {request = ids[first + i - 1], who = name}
     end
   end
-  return #ids
+  return rows
 end
 
 -- Returns the names of living listeners, the longest wait first. Of more than ENDED_READ it finds only some.
 local function longest_waits(meta)
-  local rows, names = {}, {}
-  append_listeners(rows, meta, ENDED_READ)
-  for i = 3, #rows, 2 do
-    names[#names + 1] = rows[i] ~= '' and rows[i] or nil
+  local names = {}
+  for _, listener in ipairs(listeners_of(meta, ENDED_READ)) do
+    names[#names + 1] = listener.who or nil
   end
   table.sort(names) -- each begins with its start, in as many digits
   return names

@@ -8,7 +8,7 @@
 --@import names: guest_of, is_parked, lease_key, request_key, wake_key
 --@import permits: entry_of, object_named
 --@export confirm, followers_of, forget_waiter, gone_from, invite_back, is_too_old, leave_queue, order_of, promote
---@export read_request, request_of, wake_followers
+--@export read_request, request_of, waiter_row, wake_followers
 
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local LONGEST_ITEMS = 50000 -- characters
@@ -49,6 +49,19 @@ local function followers_of(id)
     followers[#followers + 1] = call('HGET', request_key(follower.name), 'holder') and follower or nil
   end
   return followers
+end
+
+-- Returns a request as the snapshot of one of its objects lists it, or nil if it does not name that object.
+local function waiter_row(request, id)
+  for _, item in ipairs(request and request.items or {}) do
+    if item.id == id then
+      return {
+        object = id, holder = request.holder, request = request.id, permits = text(item.permits),
+        priority = text(request.priority), since = text(request.since), pod = request.pod,
+      }
+    end
+  end
+  return nil
 end
 
 local function wake_followers(id)

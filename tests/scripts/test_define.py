@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.errors import LeaseLost, NotFound, Owned
+from konductor_core.flows.reading.snapshots import read_permits
 from konductor_core.models import SemaphoreSpec
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import WAITER_TTL
@@ -376,14 +377,10 @@ def test_a_snapshot_has_bounded_lists_and_unbounded_totals(bench: Bench) -> None
     for n in range(20):
         bench.ask(f"h{n:02}", ttl_ms=60_000 + n).attempt()
     bench.queue(*[f"w{n}" for n in range(4)])
-    reply = bench.fcall("permit_read", bench.keys().meta, 3, 2)
-    code, _next, _now, in_use, holders_total, waiters_total, fields = reply[:7]
-    assert (code, in_use, holders_total, waiters_total) == (Code.READ, 20, 20, 4)
-    own_pause, parents_pause, *rest = reply[7 + 2 * fields :]
-    assert (own_pause, parents_pause, rest[0]) == ("", "", 3)
-    assert rest[1 + 3 * 14] == 2
-    assert len(rest) == 1 + 3 * 14 + 1 + 2 * 7 + 3
-    assert bench.fcall("permit_read", bench.keys().meta, 0, 0)[-5:] == [0, 0, 0, 0, 0]
+    status = bench.k.driver.run(read_permits(bench.keys(), 3, 2))
+    assert (status.in_use, status.holders_total, status.waiting) == (20, 20, 4)
+    assert (len(status.holders), len(status.waiters)) == (3, 2)
+    assert {"holders", "waiters"}.isdisjoint(bench.fcall("permit_read", bench.keys().meta, 0, 0)[2::2])
 
 
 def test_a_snapshot_frees_what_has_expired_first(bench: Bench) -> None:

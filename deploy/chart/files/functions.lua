@@ -1,5 +1,5 @@
-#!lua name=konductor_b8fed14f11
-local LIBRARY = 'konductor_b8fed14f11'
+#!lua name=konductor_9d0b1ca525
+local LIBRARY = 'konductor_9d0b1ca525'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -807,22 +807,20 @@ end
 local function listening(meta)
 return call('ZCOUNT', waiters_key(meta), '(' .. text(NOW), '+inf')
 end
-local function append_listeners(reply, meta, limit)
-local ids = members_between(waiters_key(meta), '(' .. text(NOW), '+inf', limit)
-reply[#reply + 1] = #ids
+local function listeners_of(meta, limit)
+local ids, rows = members_between(waiters_key(meta), '(' .. text(NOW), '+inf', limit), {}
 for first = 1, #ids, PAGE do
 local names = weigh(call('HMGET', names_key(meta), unpack(ids, first, math.min(#ids, first + PAGE - 1))))
 for i, name in ipairs(names) do
-reply[#reply + 1], reply[#reply + 2] = ids[first + i - 1], name or ''
+rows[#rows + 1] = {request = ids[first + i - 1], who = name}
 end
 end
-return #ids
+return rows
 end
 local function longest_waits(meta)
-local rows, names = {}, {}
-append_listeners(rows, meta, ENDED_READ)
-for i = 3, #rows, 2 do
-names[#names + 1] = rows[i] ~= '' and rows[i] or nil
+local names = {}
+for _, listener in ipairs(listeners_of(meta, ENDED_READ)) do
+names[#names + 1] = listener.who or nil
 end
 table.sort(names) -- each begins with its start, in as many digits
 return names
@@ -838,8 +836,8 @@ record(object, 'waited', holder, '', '', since, is_other and pod)
 end
 end
 end
-lib.listeners = {append_listeners=append_listeners, drop_listener=drop_listener,
-drop_listeners=drop_listeners, end_waits=end_waits, keep_listener=keep_listener, listening=listening}
+lib.listeners = {drop_listener=drop_listener, drop_listeners=drop_listeners, end_waits=end_waits,
+keep_listener=keep_listener, listeners_of=listeners_of, listening=listening}
 end
 do
 local INHERITED = 'cr/inherited'
@@ -2169,6 +2167,17 @@ followers[#followers + 1] = call('HGET', request_key(follower.name), 'holder') a
 end
 return followers
 end
+local function waiter_row(request, id)
+for _, item in ipairs(request and request.items or {}) do
+if item.id == id then
+return {
+object = id, holder = request.holder, request = request.id, permits = text(item.permits),
+priority = text(request.priority), since = text(request.since), pod = request.pod,
+}
+end
+end
+return nil
+end
 local function wake_followers(id)
 for _, follower in ipairs(followers_of(id)) do
 wake(follower.name, 'look')
@@ -2280,7 +2289,7 @@ end
 end
 lib.requests = {confirm=confirm, followers_of=followers_of, forget_waiter=forget_waiter, gone_from=gone_from,
 invite_back=invite_back, is_too_old=is_too_old, leave_queue=leave_queue, order_of=order_of, promote=promote,
-read_request=read_request, request_of=request_of, wake_followers=wake_followers}
+read_request=read_request, request_of=request_of, waiter_row=waiter_row, wake_followers=wake_followers}
 end
 do
 local namespace_of = lib.names.namespace_of
@@ -3417,34 +3426,28 @@ end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local read_fields = lib.journal.read_fields
-local append_listeners, listening = lib.listeners.append_listeners, lib.listeners.listening
+local listeners_of, listening = lib.listeners.listeners_of, lib.listeners.listening
 local membership = lib.membership.membership
 local lease_key = lib.names.lease_key
 local pauses = lib.pauses.pauses
 local in_use, object_for = lib.permits.in_use, lib.permits.object_for
-local followers_of, request_of = lib.requests.followers_of, lib.requests.request_of
+local FIELDS, records = lib.records.FIELDS, lib.records.records
+local followers_of, request_of, waiter_row = lib.requests.followers_of, lib.requests.request_of,
+lib.requests.waiter_row
 local shares = lib.shares.shares
 local NAMESPACES = 100
-local function append(reply, values)
-for _, value in ipairs(values) do
-reply[#reply + 1] = value
+local function holders_of(object, limit)
+local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {}
+local fields = {'claim', 'shared', 'listed', 'guestpod', 'guestuid', unpack(FIELDS.holder)}
+for i = 1, #scored, 2 do
+local row = records.load(lease_key(object, scored[i]), fields)
+local lease = (row.shared or row.listed) and membership.read(object, scored[i])
+row.holder, row.expires = scored[i], score_of(scored[i + 1]) < math.huge and scored[i + 1]
+row.pod, row.uid = row.guestpod or row.pod, row.guestuid or row.uid
+row.members = lease and table.concat(membership.list(lease), '\n')
+rows[#rows + 1] = row
 end
-end
-local function append_holders(reply, object, limit)
-local rows = members(object.leases, 0, limit, 'WITHSCORES')
-reply[#reply + 1] = #rows / 2
-for i = 1, #rows, 2 do
-local t = weigh(call('HMGET', lease_key(object, rows[i]), 'token', 'permits', 'since', 'ttl', 'pod', 'uid',
-'node', 'claim', 'client', 'hold', 'shared', 'guestpod', 'guestuid', 'slots', 'listed'))
-t[5], t[6] = t[12] or t[5], t[13] or t[6]
-local lease = (t[11] or t[15]) and membership.read(object, rows[i])
-t[11] = lease and table.concat(membership.list(lease), '\n')
-append(reply, {rows[i], rows[i + 1]})
-t[12] = t[14]
-for field = 1, 12 do
-reply[#reply + 1] = t[field] or ''
-end
-end
+return records.tabulate(rows, {'expires', 'claim', 'members', unpack(FIELDS.holder)})
 end
 local function followers_text(request)
 local names = {}
@@ -3454,19 +3457,18 @@ end
 return table.concat(names, '\n')
 end
 local function waiters_of(object, limit)
-local list = {}
+local rows = {}
 for _, holder in ipairs(members(object.queue, 0, limit)) do
 local request = request_of(object, holder)
-for _, item in ipairs(request and request.items or {}) do
-if item.id == object.id then
-append(list, {request.holder, request.id, text(item.permits), text(request.priority), text(request.since),
-request.pod, followers_text(request)})
+local row = waiter_row(request, object.id)
+if row then
+row.followers = followers_text(request)
+rows[#rows + 1] = row
 end
 end
+return records.tabulate(rows, {'holder', 'request', 'permits', 'priority', 'since', 'pod', 'followers'})
 end
-return list
-end
-local function append_namespaces(reply, object)
+local function namespaces_of(object)
 local used, waiting, names = {}, {}, {}
 if object.cap or call('HGET', object.meta, 'shared') then
 local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
@@ -3482,10 +3484,11 @@ end
 table.sort(names, function(one, other)
 return (used[one] or 0) > (used[other] or 0) or used[one] == used[other] and one < other
 end)
-reply[#reply + 1] = math.min(#names, NAMESPACES)
+local rows = {}
 for i = 1, math.min(#names, NAMESPACES) do
-append(reply, {names[i], used[names[i]] or 0, waiting[names[i]] or 0})
+rows[i] = {namespace = names[i], inuse = used[names[i]], waiting = waiting[names[i]]}
 end
+return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
 end
 operation('permit_read', FREES, function()
 local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
@@ -3505,27 +3508,27 @@ local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the 
 if #OBJECTS > opened then
 finish() -- they have left the queues of further objects
 end
-local fields = read_fields(object.meta)
-local reply = {
-'read', until_moment(next_moment(object)), text(NOW), in_use(object),
-object.window and 0 or call('ZCARD', object.leases), call('ZCARD', object.queue), #fields / 2,
+local reply = {'read', until_moment(next_moment(object))}
+local snapshot = {
+now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters,
+waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
 }
-append(reply, fields)
-append(reply, {pauses.both(object)})
-append_holders(reply, object, object.window and 0 or holders_limit)
-reply[#reply + 1] = #waiters / 7
-append(reply, waiters)
-append_namespaces(reply, object)
-local is_once = string.sub(object.id, 1, 5) == 'once/'
-reply[#reply + 1] = is_once and listening(object.meta) or 0
-append_listeners(reply, object.meta, is_once and waiters_limit or 0)
-return reply
+if not object.window then -- a start is not held
+snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
+end
+snapshot.namespaces = namespaces_of(object)
+if string.sub(object.id, 1, 5) == 'once/' then -- some waiters only wait until it is done, and stand in no queue
+snapshot.listening = listening(object.meta)
+snapshot.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+end
+return records.append(reply, snapshot)
 end)
 end
 do
-local append_listeners = lib.listeners.append_listeners
+local listeners_of = lib.listeners.listeners_of
 local awaited_key, meta_of = lib.names.awaited_key, lib.names.meta_of
-local read_request = lib.requests.read_request
+local records = lib.records.records
+local read_request, waiter_row = lib.requests.read_request, lib.requests.waiter_row
 local LONGEST_OBSTACLES = 200000
 local function absent_objects(limit)
 local absent = {}
@@ -3536,48 +3539,26 @@ end
 end
 return absent
 end
-local function row_of(id, holder)
-local request = call('HGET', meta_of(id) .. ':waiting', holder)
-request = request and read_request(request)
-for _, item in ipairs(request and request.items or {}) do
-if item.id == id then
-return {
-id, holder, request.id, text(item.permits), text(request.priority), text(request.since), request.pod,
-}
-end
-end
-return nil
-end
-local function waiters_for(absent, limit)
-local rows = {}
-for _, id in ipairs(absent) do
-local room = limit - #rows
-for _, holder in ipairs(members(meta_of(id) .. ':queue', 0, room)) do
-rows[#rows + 1] = row_of(id, holder)
-end
-end
-return rows
-end
 operation('awaited_read', FREES, function()
 local objects_limit = whole(1, 'objects_limit', 0, LONGEST_ARGS)
 local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
-local absent = absent_objects(objects_limit)
-local rows = waiters_for(absent, waiters_limit)
-local reply = {'read', -1, text(NOW), #rows}
-for _, row in ipairs(rows) do
-for _, value in ipairs(row) do
-reply[#reply + 1] = value
+local waiters, listeners = {}, {}
+for _, id in ipairs(absent_objects(objects_limit)) do
+for _, holder in ipairs(members(meta_of(id) .. ':queue', 0, waiters_limit - #waiters)) do
+local request = call('HGET', meta_of(id) .. ':waiting', holder)
+waiters[#waiters + 1] = waiter_row(request and read_request(request), id)
 end
+for _, listener in ipairs(listeners_of(meta_of(id), waiters_limit - #listeners)) do
+listener.object = id
+listeners[#listeners + 1] = listener
 end
-reply[#reply + 1] = #absent
-local room = waiters_limit
-for _, id in ipairs(absent) do
-reply[#reply + 1] = id
-room = room - append_listeners(reply, meta_of(id), room)
 end
 local obstacles = try('GET', PREFIX .. 'obstacles') or ''
-reply[#reply + 1] = obstacles.err and '' or string.sub(obstacles, 1, LONGEST_OBSTACLES)
-return reply
+return records.append({'read', -1}, {
+now = text(NOW), obstacles = obstacles.err and '' or string.sub(obstacles, 1, LONGEST_OBSTACLES),
+waiters = records.tabulate(waiters, {'object', 'holder', 'request', 'permits', 'priority', 'since', 'pod'}),
+listeners = records.tabulate(listeners, {'object', 'request', 'who'}),
+})
 end)
 end
 do
@@ -5125,9 +5106,6 @@ if drop_listener(object.meta, request) and object.epoch then
 object.changed = true
 end
 end
-local function waiting(object)
-return listening(object.meta)
-end
 local function open_for(object, field)
 local opened = number(object, field)
 return opened > 0 and math.max(0, NOW - opened) or 0
@@ -5167,7 +5145,7 @@ end
 return reply
 end
 local function keep(object)
-local count = waiting(object)
+local count = listening(object.meta)
 local moment = NOW + math.max(number(object, 'keyttl'), count > 0 and WAITER_TTL or 0)
 moment = math.max(moment, number(object, 'deadline'))
 key_lists.keep_until(object, moment, {object.meta, object.events, unpack(object.parts)})
@@ -5185,7 +5163,7 @@ end
 lib.latch = {answered=answered, await_creation=await_creation, begin_life=begin_life, change=change,
 clear_fields=clear_fields, finish=finish, latch=latch, look_again=look_again, note_name=note_name,
 number=number, open_for=open_for, register=register, tell=tell, tell_progress=tell_progress,
-unregister=unregister, waiting=waiting, is_whole=is_whole}
+unregister=unregister, is_whole=is_whole}
 end
 do
 local broadcast, record = lib.journal.broadcast, lib.journal.record
@@ -5580,45 +5558,32 @@ end
 do
 local coming = lib.coming.coming
 local read_fields = lib.journal.read_fields
-local append_listeners = lib.listeners.append_listeners
-local function append_named(reply, object, zset, limit, rank)
-local rows = members(zset, rank or 0, limit, 'WITHSCORES')
-reply[#reply + 1] = #rows / 2
-for first = 1, #rows, 2 * PAGE do
+local listeners_of, listening = lib.listeners.listeners_of, lib.listeners.listening
+local records = lib.records.records
+local function named_rows(object, zset, limit, rank)
+local scored, rows = members(zset, rank or 0, limit, 'WITHSCORES'), {}
+for first = 1, #scored, 2 * PAGE do
 local ids = {}
-for i = first, math.min(#rows, first + 2 * PAGE - 1), 2 do
-ids[#ids + 1] = rows[i]
+for i = first, math.min(#scored, first + 2 * PAGE - 1), 2 do
+ids[#ids + 1] = scored[i]
 end
-local names = weigh(call('HMGET', object.called, unpack(ids)))
-for i, id in ipairs(ids) do
-reply[#reply + 1], reply[#reply + 2], reply[#reply + 3] = id, rows[first + 2 * i - 1], names[i] or ''
-end
+for i, name in ipairs(weigh(call('HMGET', object.called, unpack(ids)))) do
+rows[#rows + 1] = {id = ids[i], at = scored[first + 2 * i - 1], name = name}
 end
 end
-local function append_coming(reply, object, come)
-local list = coming.list(object, come)
-reply[#reply + 1] = #list
-for _, each in ipairs(list) do
-local failure = each.failure and each.failure.json or ''
-reply[#reply + 1], reply[#reply + 2], reply[#reply + 3] = each.id, each.name, failure
+return records.tabulate(rows, {'id', 'at', 'name'})
 end
+local function snapshot(object, kind, waiters_limit, own)
+local expected = kind.counted and coming.list(object, object[kind.counted]) or {}
+for _, participant in ipairs(expected) do
+participant.failure = participant.failure and participant.failure.json
 end
-local function snapshot(object, head, zset, limit, waiters_limit, come)
-local fields = read_fields(object.meta)
-head[#head + 1] = #fields / 2
-for _, value in ipairs(fields) do
-head[#head + 1] = value
+own.now, own.hash, own.waiting = text(NOW), read_fields(object.meta), listening(object.meta)
+own.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+own.coming = records.tabulate(expected, {'id', 'name', 'failure'})
+return records.append({'read', until_moment(kind.deadline(object))}, own)
 end
-if zset then
-append_named(head, object, zset, limit)
-end
-append_listeners(head, object.meta, waiters_limit)
-if come then
-append_coming(head, object, come)
-end
-return head
-end
-lib.snapshot = {append_named=append_named, snapshot=snapshot}
+lib.snapshot = {named_rows=named_rows, snapshot=snapshot}
 end
 do
 local announce, broadcast, record = lib.journal.announce, lib.journal.broadcast, lib.journal.record
@@ -6172,11 +6137,10 @@ return {is_present and 'left' or 'unchanged', until_moment(deadline(object))}
 end)
 end
 do
-local BARRIER, advance, arrived, deadline = lib.barrier.BARRIER, lib.barrier.advance, lib.barrier.arrived,
-lib.barrier.deadline
-local finish, waiting = lib.latch.finish, lib.latch.waiting
+local BARRIER, advance, arrived = lib.barrier.BARRIER, lib.barrier.advance, lib.barrier.arrived
+local finish = lib.latch.finish
 local latch_for = lib.latch_lifecycle.latch_for
-local snapshot = lib.snapshot.snapshot
+local named_rows, snapshot = lib.snapshot.named_rows, lib.snapshot.snapshot
 operation('barrier_read', FREES, function()
 local limit, waiters_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
 local object = latch_for(nil, BARRIER)
@@ -6185,8 +6149,9 @@ return {'absent', -1}
 end
 advance(object)
 finish(object)
-local head = {'read', until_moment(deadline(object)), text(NOW), arrived(object), waiting(object)}
-return snapshot(object, head, object.arrivals, limit, waiters_limit, object.arrivals)
+return snapshot(object, BARRIER, waiters_limit, {
+arrived = arrived(object), arrivals = named_rows(object, object.arrivals, limit),
+})
 end)
 end
 do
@@ -6467,9 +6432,8 @@ return {code, -1, object.epoch, wanted, left, added, open_ms, reason}
 end)
 end
 do
-local waiting = lib.latch.waiting
 local latch_for = lib.latch_lifecycle.latch_for
-local append_named, snapshot = lib.snapshot.append_named, lib.snapshot.snapshot
+local named_rows, snapshot = lib.snapshot.named_rows, lib.snapshot.snapshot
 local WAITGROUP, counter = lib.waitgroup.WAITGROUP, lib.waitgroup.counter
 operation('waitgroup_read', FREES, function()
 local limit, waiters_limit = whole(1, 'members_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
@@ -6478,13 +6442,12 @@ if not object.epoch then
 return {'absent', -1}
 end
 local uncounted = call('ZCOUNT', object.finished, 0, 0)
-local head = {
-'read', -1, text(NOW), counter(object), waiting(object), call('ZCARD', object.members),
-call('ZCARD', object.finished) - uncounted,
-}
-local reply = snapshot(object, head, object.members, limit, waiters_limit, object.finished)
-append_named(reply, object, object.finished, limit, uncounted)
-return reply
+return snapshot(object, WAITGROUP, waiters_limit, {
+counter = counter(object),
+members = named_rows(object, object.members, limit), memberstotal = call('ZCARD', object.members),
+finished = named_rows(object, object.finished, limit, uncounted),
+finishedtotal = call('ZCARD', object.finished) - uncounted,
+})
 end)
 end
 do
@@ -6740,8 +6703,8 @@ object.state.reason or '', object.state.phase, unattended,
 end)
 end
 do
-local GATE, advance, deadline = lib.gate.GATE, lib.gate.advance, lib.gate.deadline
-local finish, waiting = lib.latch.finish, lib.latch.waiting
+local GATE, advance = lib.gate.GATE, lib.gate.advance
+local finish = lib.latch.finish
 local latch_for = lib.latch_lifecycle.latch_for
 local snapshot = lib.snapshot.snapshot
 operation('gate_read', FREES, function()
@@ -6752,8 +6715,7 @@ return {'absent', -1}
 end
 advance(object)
 finish(object)
-local head = {'read', until_moment(deadline(object)), text(NOW), waiting(object)}
-return snapshot(object, head, nil, 0, waiters_limit)
+return snapshot(object, GATE, waiters_limit, {})
 end)
 end
 do
@@ -6793,7 +6755,9 @@ ARGV = {unpack(ARGV, 4)}
 local function append(key)
 KEY, OBJECTS = parent .. '/' .. key, {}
 local row = read()
-values = values + #row
+for _, value in ipairs(row) do
+values = values + (type(value) == 'table' and #value or 1)
+end
 if row[1] ~= 'read' then
 key_lists.remove(parent, key)
 return false

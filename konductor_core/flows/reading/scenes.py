@@ -10,10 +10,11 @@ from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadabl
 from konductor_core.flows.maintenance.guests import hosts
 from konductor_core.flows.maintenance.pod_notes import unknown_among
 from konductor_core.flows.protocol.objects import events, list_objects
+from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.flows.reading import origins
 from konductor_core.flows.reading.obstacles import Obstacle, parse
-from konductor_core.flows.reading.snapshots import READERS, Reader, listeners_of, read_keys, waiter_of
+from konductor_core.flows.reading.snapshots import READERS, listeners_of, read_keys, waiters_of
 from konductor_core.gates.evaluate import references
 from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.storage import keys as layout
@@ -227,18 +228,16 @@ def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
 def read_awaited(namespace: str) -> Flow[Awaited]:
     """Read the waiters for objects that do not exist. Raises `Unavailable`."""
     answer = yield Call(FUNCTIONS["awaited_read"], layout.awaited(namespace), (OBJECTS_READ, WAITERS_READ))
-    reader = Reader(answer.reply)
-    now_ms = int(reader.take(3)[2])
-    queues: dict[ObjectRef, list[list[Any]]] = {}
-    for object_id, *row in reader.rows(7):
+    reply = to_record(answer.reply, 2)
+    queues, listening = (_by_object(rows_of(reply, name), namespace) for name in ("waiters", "listeners"))
+    waiters = {ref: waiters_of(ref, rows) for ref, rows in queues.items()}
+    listeners = {ref: named for ref, rows in listening.items() if (named := listeners_of(rows))}
+    return Awaited(int(reply["now"]), waiters, listeners, parse(reply["obstacles"]))
+
+
+def _by_object(rows: list[dict[str, Any]], namespace: str) -> dict[ObjectRef, list[dict[str, Any]]]:
+    groups: dict[ObjectRef, list[dict[str, Any]]] = {}
+    for row in rows:
         with suppress(InvalidInput):  # no function has written that name
-            queues.setdefault(ObjectRef.parse(object_id, namespace), []).append(row)
-    listeners = {}
-    for _ in range(int(reader.take(1)[0])):
-        object_id, found = reader.take(1)[0], listeners_of(reader.rows(2))
-        with suppress(InvalidInput):
-            listeners[ObjectRef.parse(object_id, namespace)] = found
-    waiters = {
-        ref: tuple(waiter_of(ref, place, row) for place, row in enumerate(rows, 1)) for ref, rows in queues.items()
-    }
-    return Awaited(now_ms, waiters, {ref: found for ref, found in listeners.items() if found}, parse(reader.take(1)[0]))
+            groups.setdefault(ObjectRef.parse(row["object"], namespace), []).append(row)
+    return groups

@@ -9,32 +9,27 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.opening.latches import NO_POD
 from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.models import (
     SPECS,
     STATUSES,
     Arrival,
-    BarrierSpec,
     BarrierStatus,
-    Check,
-    Condition,
     Failure,
-    GateSpec,
     GateStatus,
     Holder,
     LeaseMember,
     Listener,
     Member,
     NamespaceUse,
-    Override,
     Pause,
-    SemaphoreSpec,
     Waiter,
-    WaitGroupSpec,
     WaitGroupStatus,
 )
 from konductor_core.models.objects import Missing
+from konductor_core.models.storing import decode
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
@@ -48,14 +43,13 @@ from konductor_core.values.process import split_place
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from konductor_core.models import LockSpec, OnFailure, PermitStatus, Spec, Status
+    from konductor_core.models import PermitStatus, Status
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
     "HOLDERS_SHOWN",
     "READERS",
     "KeysStatus",
-    "Reader",
     "glance",
     "listeners_of",
     "read_barrier",
@@ -63,7 +57,7 @@ __all__ = [
     "read_keys",
     "read_permits",
     "read_waitgroup",
-    "waiter_of",
+    "waiters_of",
 ]
 
 HOLDERS_SHOWN: Final = 500
@@ -77,75 +71,49 @@ LISTENERS_SHOWN: Final = 200
 # ---------------------------------------------------------------------- replies
 
 
-class Reader:
-    """Reads a flat reply, section by section."""
+def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the status of the object's kind
+    """Return the status in a reply. Raises `NotFound`.
 
-    def __init__(self, reply: list[Any]) -> None:
-        self._reply = reply
-        self._at = 0
-
-    def take(self, n: int) -> list[Any]:
-        """Return the next items."""
-        self._at += n
-        return self._reply[self._at - n : self._at]
-
-    def rows(self, width: int) -> list[list[Any]]:
-        """Return the rows of a section. It begins with their number."""
-        return [self.take(width) for _ in range(int(self.take(1)[0]))]
-
-
-def _head(reply: list[Any], keys: ObjectKeys, head: int) -> tuple[Reader, list[Any], dict[str, Any], dict[str, str]]:
-    """Read what replies for all kinds begin with: `head` items, then the object's hash.
-
-    Return the reader, the items, the status fields that all kinds share, and the hash.
-
-    Raises `NotFound`.
+    Single values come from the object's hash and from the reply, by their names. Only lists, and what is derived, need
+    code of their kind.
     """
-    if reply[0] == Code.ABSENT:
+    if words[0] == Code.ABSENT:
         raise absent(keys)
-    reader = Reader(reply)
-    first = reader.take(head)
-    meta = dict(reader.rows(2))
-    shared = {
-        "namespace": keys.namespace,
-        "name": keys.name,
-        "key": keys.key,
-        "epoch": meta["epoch"],
-        "owner": meta["owner"],
-        "labels": {str(name): str(value) for name, value in json.loads(meta.get("labels", "{}")).items()},
-        "created_ms": int(meta["created"]),
-        "now_ms": int(first[2]),
-        "next_change_ms": int(first[1]),
-    }
-    return reader, first, shared, meta
-
-
-def _keying(meta: dict[str, str]) -> dict[str, Any]:
-    """Return the fields of a spec that say if the object is keyed. Its keys have them too."""
-    return {"keyed": True, "key_ttl_ms": int(meta["keyttl"])} if meta.get("keyttl") else {}
-
-
-def _counters_of(meta: dict[str, str], names: dict[str, str]) -> dict[str, int]:
-    """Return an object's counters by their names in its status."""
-    return {name: int(meta.get(field) or 0) for field, name in names.items()}
+    reply = to_record(words, 2)
+    meta = to_record(reply["hash"])
+    if "limit" in meta:  # see lua/lib/limits.lua
+        meta["permits"] = meta["limit"]
+    if not meta.get("keyttl"):  # an earlier release leaves them behind when it replaces a keyed semaphore
+        meta.pop("overrides", None)
+    return decode(
+        STATUSES[keys.kind],
+        meta | reply,
+        namespace=keys.namespace,
+        name=keys.name,
+        key=keys.key,
+        labels={str(name): str(value) for name, value in json.loads(meta.get("labels", "{}")).items()},
+        next_change_ms=int(words[1]),
+        spec=decode(SPECS[keys.kind], meta, keyed=bool(meta.get("keyttl"))),
+        **(_of_latch if keys.kind in _LATCHES else _of_permits)(keys, reply, meta),
+    )
 
 
 # ----------------------------------------------------------- waiters of latches
 
 
-def listeners_of(rows: Iterable[list[Any]]) -> tuple[Listener, ...]:
+def listeners_of(rows: Iterable[dict[str, Any]]) -> tuple[Listener, ...]:
     """Return the waiters of a latch from rows of request and name, the longest wait first. Skip those without a name.
 
     In Redis, the time in milliseconds at which the wait began comes before the name.
     """
-    found = []
-    for request, name in rows:
-        since, _, rest = name.partition(" ")
+    listeners = []
+    for row in rows:
+        since, _, rest = row["who"].partition(" ")
         pod, _, holder = rest.partition(" ")
         if holder:
             pod, within = split_place("" if pod == NO_POD else pod)
-            found.append(Listener(holder=holder, pod=pod, within=within, since_ms=int(since), request=request))
-    return tuple(sorted(found, key=lambda each: (each.since_ms, each.holder, each.request)))
+            listeners.append(decode(Listener, row, holder=holder, pod=pod, within=within, since_ms=int(since)))
+    return tuple(sorted(listeners, key=lambda each: (each.since_ms, each.holder, each.request)))
 
 
 # ---------------------------------------------------------------------- permits
@@ -155,24 +123,26 @@ def listeners_of(rows: Iterable[list[Any]]) -> tuple[Listener, ...]:
 def read_permits(keys: ObjectKeys, holders: int = HOLDERS_SHOWN, waiters: int = HOLDERS_SHOWN) -> Flow[PermitStatus]:
     """Return a snapshot of an object with permits. `holders` and `waiters` limit the lists. Raises `NotFound`."""
     answer = yield Call(FUNCTIONS["permit_read"], keys.meta, (holders, waiters))
-    return _permits(keys, answer.reply)
+    return cast("PermitStatus", _status(keys, answer.reply))
 
 
-def _permits(keys: ObjectKeys, reply: list[Any]) -> PermitStatus:
-    reader, head, shared, meta = _head(reply, keys, 6)
-    own_pause, parents_pause = reader.take(2)
-    return cast("type[PermitStatus]", STATUSES[keys.kind])(
-        spec=_permit_spec(keys.kind, meta),
-        holders_total=int(head[4]),
-        waiting=int(head[5]),
-        pauses=Pause.in_force(own_pause, parents_pause, keys.key),
-        holders=tuple(_holder(keys, row, meta) for row in reader.rows(14)),
-        waiters=tuple(waiter_of(keys, position, row) for position, row in enumerate(reader.rows(7), 1)),
-        namespaces=tuple(NamespaceUse(namespace=row[0], in_use=row[1], waiting=row[2]) for row in reader.rows(3)),
-        counters=_counters_of(meta, _PERMIT_COUNTERS),
-        **_only(keys.kind, head, meta, reader),
-        **shared,
-    )
+def _of_permits(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
+    own_pause, parents_pause = reply.get("pauses", ("", ""))
+    newest = Newest.parse(meta.get("latest") if "conflict" in meta else "")
+    winners = {newest.stops: newest.holder} if meta.get("conflict") == "Replace" else {}
+    values: dict[str, Any] = {
+        "pauses": Pause.in_force(own_pause, parents_pause, keys.key),
+        "holders": tuple(_holder(keys, row, winners.get(row["token"], "")) for row in rows_of(reply, "holders")),
+        "waiters": waiters_of(keys, rows_of(reply, "waiters")),
+        "namespaces": tuple(decode(NamespaceUse, row) for row in rows_of(reply, "namespaces")),
+        "counters": {name: int(meta.get(field) or 0) for field, name in _PERMIT_COUNTERS.items()},
+    }
+    if keys.kind is Kind.ONCE:
+        values["listeners"] = listeners_of(rows_of(reply, "listeners"))
+    if keys.kind is Kind.MUTEX:
+        newest = newest if newest.time_ms else Newest()
+        values |= {"newest": newest.holder, "newest_ms": newest.time_ms or None, "newest_uid": newest.work}
+    return values
 
 
 _PERMIT_COUNTERS: Final = {
@@ -186,112 +156,65 @@ _PERMIT_COUNTERS: Final = {
 }
 
 
-def _permit_spec(kind: Kind, meta: dict[str, str]) -> Spec:
-    ttl_ms = int(meta["ttl"])
-    if kind is not Kind.SEMAPHORE:
-        own: dict[str, Any] = _keying(meta) | (
-            {"on_conflict": meta.get("conflict", "Queue")} if kind is Kind.MUTEX else {}
-        )
-        return cast("type[LockSpec]", SPECS[kind])(ttl_ms, max_bypass_ms=int(meta["bypass"]), **own)
-    overrides = (word.rpartition("=") for word in meta.get("overrides", "").split() if meta.get("keyttl"))
-    return SemaphoreSpec(
-        permits=int(meta.get("limit", meta["permits"])),
-        slots=tuple(meta.get("slots", "").split()),
-        overrides=tuple(Override(unescaped(key), int(permits)) for key, _, permits in overrides),
-        ttl_ms=ttl_ms,
-        policy=cast("Any", meta["policy"]),
-        max_bypass_ms=int(meta["bypass"]),
-        window_ms=int(meta["window"]) if "window" in meta else None,
-        max_per_namespace=int(meta["cap"]) if "cap" in meta else None,
-        **_keying(meta),
-    )
-
-
-def _only(kind: Kind, head: list[Any], meta: dict[str, str], reader: Reader) -> dict[str, Any]:
-    """Return the fields that only the status of this kind has."""
-    if kind is Kind.SEMAPHORE:
-        return {"in_use": int(head[3])}
-    if kind is Kind.LEASE:
-        return {"renewals": int(meta.get("renewals") or 0), "transitions": int(meta.get("transitions") or 0)}
-    if kind is Kind.ONCE:
-        return _of_once(meta) | {"listening": int(reader.take(1)[0]), "listeners": listeners_of(reader.rows(2))}
-    if kind is Kind.MUTEX and "conflict" in meta and (newest := Newest.parse(meta.get("latest"))).time_ms:
-        return {"newest": newest.holder, "newest_ms": newest.time_ms, "newest_uid": newest.work}
-    return {}
-
-
-def _of_once(meta: dict[str, str]) -> dict[str, Any]:
-    return {
-        "completed_by": meta.get("executor"),
-        "done_ms": int(meta["done"]) if "done" in meta else None,
-        "result": meta.get("result"),
-        "failures": int(meta.get("failures") or 0),
-        "failed_ms": int(meta["failed"]) if "failed" in meta else None,
-        "failed_by": meta.get("failer"),
-        "reason": meta.get("reason"),
-    }
-
-
 def _members(names: str) -> tuple[LeaseMember, ...]:
     return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name)
 
 
-def _holder(keys: ObjectKeys, row: list[Any], meta: dict[str, str]) -> Holder:
-    holder, expires, token, permits, since, ttl, place, uid, node, claim, client, hold, members, slots = row
-    newest = Newest.parse(meta.get("latest") if meta.get("conflict") == "Replace" else "")
-    pod, within = split_place(place)
-    amount = int(permits or 1)
-    return Holder(
-        holder=holder,
-        mode=mode_of(amount) if keys.kind is Kind.RWMUTEX else "",
-        permits=amount,
-        slots=tuple(slots.split()),
-        token=int(token or 0),
-        since_ms=int(since or 0),
-        expires_ms=None if expires == "inf" else int(float(expires)),
-        ttl_ms=int(ttl) if ttl else None,
-        pod=pod,
-        namespace=guest_of(holder, keys.namespace),
-        uid=uid,
-        node=node,
-        within=within,
-        pending=bool(claim),
-        client=client,
-        members=_members(members),
-        hold=bool(hold),
-        superseded_by=newest.holder if newest.stops == token else "",
-    )
+def _who(of: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
+    """Return what is derived of a holder or a waiter."""
+    pod, within = split_place(row["pod"])
+    mode = mode_of(int(row["permits"])) if of.kind == Kind.RWMUTEX else ""
+    return {"pod": pod, "within": within, "mode": mode, "namespace": guest_of(row["holder"], of.namespace)}
 
 
-def waiter_of(of: ObjectKeys | ObjectRef, position: int, row: list[Any]) -> Waiter:
-    """Return the waiter that a row of a reply describes."""
-    holder, request, permits, priority, since, place, *followers = row
-    pod, within = split_place(place)
-    return Waiter(
-        holder=holder,
-        mode=mode_of(int(permits)) if of.kind == Kind.RWMUTEX else "",
-        permits=int(permits),
-        priority=int(priority),
-        position=position,
-        since_ms=int(since),
-        request=request,
-        pod=pod,
-        namespace=guest_of(holder, of.namespace),
-        within=within,
-        followers=_members("".join(followers)),
+def _holder(keys: ObjectKeys, row: dict[str, Any], winner: str) -> Holder:
+    row |= {"permits": row["permits"] or 1, "since": row["since"] or 0}  # the lease's hash may have expired just now
+    return decode(Holder, row, members=_members(row["members"]), superseded_by=winner, **_who(keys, row))
+
+
+def waiters_of(of: ObjectKeys | ObjectRef, rows: Iterable[dict[str, Any]]) -> tuple[Waiter, ...]:
+    """Return the waiters in the rows of a queue."""
+    return tuple(
+        decode(Waiter, row, position=position, followers=_members(row.get("followers", "")), **_who(of, row))
+        for position, row in enumerate(rows, 1)
     )
 
 
 # ---------------------------------------------------------------------- latches
 
+_LATCHES: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.GATE})
 
-def _coming(reader: Reader, phase: str) -> dict[str, Any]:
-    """Read the participants that are known to come. They are missing while it waits; failures stay until it opens."""
-    rows = reader.rows(3)
-    return {
-        "missing": tuple(Missing(*row[:2]) for row in sorted(rows, key=lambda row: row[1]) if phase == "Waiting"),
-        "failures": tuple(_failure(json.loads(row[2])) for row in rows if row[2] and phase not in {"Open", "Done"}),
-    }
+
+def _of_latch(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
+    values: dict[str, Any] = {"waiters": listeners_of(rows_of(reply, "listeners"))}
+    if keys.kind is Kind.GATE:
+        return values
+    if keys.kind is Kind.WAITGROUP:
+        for name in ("members", "finished"):
+            values[name] = tuple(decode(Member, row) for row in rows_of(reply, name))
+    else:
+        values["arrivals"] = tuple(decode(Arrival, row) for row in rows_of(reply, "arrivals"))
+        values["arrivals_total"] = reply["arrived"]
+        if meta["cyclic"] == "1":
+            values["last_opened_cycle"] = int(meta.get("lastcycle") or 0)
+        else:
+            values |= {"cycle": None, "last_opened_cycle": None}
+    return values | _of_participants(rows_of(reply, "coming"), meta)
+
+
+def _of_participants(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict[str, Any]:
+    """Return who is missing while the object waits, and who has failed until it opens."""
+    values: dict[str, Any] = {"counters": {"repeats": int(meta.get("repeats") or 0)}}
+    if meta["phase"] == "Waiting":
+        values["missing"] = tuple(decode(Missing, row) for row in sorted(coming, key=lambda row: row["name"]))
+    if meta["phase"] not in {"Open", "Done"}:
+        values["failures"] = tuple(_failure(json.loads(row["failure"])) for row in coming if row["failure"])
+    # A reset by an earlier release leaves these fields behind.
+    if meta["phase"] != "Failed":
+        values |= {"failed_ms": None, "reason": None}
+    if int(meta.get("reopened") or 0) < int(meta["created"]):
+        values["reopened_ms"] = None
+    return values
 
 
 def _failure(stored: dict[str, Any]) -> Failure:
@@ -301,54 +224,13 @@ def _failure(stored: dict[str, Any]) -> Failure:
     return Failure(at_ms=int(stored["at_ms"]), lost=int(stored["lost"]), **texts)
 
 
-def _failing(meta: dict[str, str]) -> dict[str, Any]:
-    """Return the fields of a status on its failure and reopening. A reset by an earlier release leaves them behind."""
-    reopened = int(meta.get("reopened") or 0)
-    failed = {"failed_ms": int(meta["failed"]), "reason": meta["reason"]} if meta["phase"] == "Failed" else {}
-    return {**failed, "reopened_ms": reopened if reopened >= int(meta["created"]) else None}
-
-
-def _on_failure(meta: dict[str, str]) -> OnFailure:
-    return "Fail" if meta.get("onfailure") == "Fail" else "Wait"
-
-
 @reads
 def read_barrier(
     keys: ObjectKeys, arrivals: int = ARRIVALS_SHOWN, waiters: int = LISTENERS_SHOWN
 ) -> Flow[BarrierStatus]:
     """Return a snapshot. `arrivals` and `waiters` limit the lists. Raises `NotFound`."""
     answer = yield Call(FUNCTIONS["barrier_read"], keys.meta, (arrivals, waiters))
-    return _barrier(keys, answer.reply)
-
-
-def _barrier(keys: ObjectKeys, reply: list[Any]) -> BarrierStatus:
-    reader, head, shared, meta = _head(reply, keys, 5)
-    number = {name: int(value) for name, value in meta.items() if value.isdigit()}
-    cyclic = meta["cyclic"] == "1"
-    return BarrierStatus(
-        spec=BarrierSpec(
-            expected=number["expected"],
-            quorum=number["quorum"] or None,
-            timeout_ms=number["timeout"] or None,
-            cyclic=cyclic,
-            on_failure=_on_failure(meta),
-            **_keying(meta),
-        ),
-        phase=cast("Any", meta["phase"]),
-        arrived=int(head[3]),
-        arrivals_total=int(head[3]),
-        waiting=int(head[4]),
-        cycle=number["cycle"] if cyclic else None,
-        last_opened_cycle=number.get("lastcycle", 0) if cyclic else None,
-        deadline_ms=number.get("deadline"),
-        opened_ms=number.get("opened"),
-        arrivals=tuple(Arrival(row[0], int(float(row[1])), row[2]) for row in reader.rows(3)),
-        waiters=listeners_of(reader.rows(2)),
-        **_coming(reader, meta["phase"]),
-        **_failing(meta),
-        counters=_counters_of(meta, {"repeats": "repeats"}),
-        **shared,
-    )
+    return cast("BarrierStatus", _status(keys, answer.reply))
 
 
 @reads
@@ -357,61 +239,14 @@ def read_waitgroup(
 ) -> Flow[WaitGroupStatus]:
     """Return a snapshot. `members` and `waiters` limit the lists. Raises `NotFound`."""
     answer = yield Call(FUNCTIONS["waitgroup_read"], keys.meta, (members, waiters))
-    return _waitgroup(keys, answer.reply)
-
-
-def _waitgroup(keys: ObjectKeys, reply: list[Any]) -> WaitGroupStatus:
-    reader, head, shared, meta = _head(reply, keys, 7)
-    return WaitGroupStatus(
-        spec=WaitGroupSpec(on_failure=_on_failure(meta), **_keying(meta)),
-        phase=cast("Any", meta["phase"]),
-        counter=int(head[3]),
-        waiting=int(head[4]),
-        members_total=int(head[5]),
-        finished_total=int(head[6]),
-        added=int(meta.get("added") or 0),
-        anonymous=int(meta.get("anonymous") or 0),
-        round=int(meta["cycle"]),
-        done_ms=int(meta["done"]) if meta.get("done") else None,
-        members=tuple(Member(row[0], int(float(row[1])), row[2]) for row in reader.rows(3)),
-        waiters=listeners_of(reader.rows(2)),
-        **_coming(reader, meta["phase"]),
-        finished=tuple(Member(row[0], int(float(row[1])), row[2]) for row in reader.rows(3)),
-        **_failing(meta),
-        counters=_counters_of(meta, {"repeats": "repeats"}),
-        **shared,
-    )
+    return cast("WaitGroupStatus", _status(keys, answer.reply))
 
 
 @reads
 def read_gate(keys: ObjectKeys, waiters: int = LISTENERS_SHOWN) -> Flow[GateStatus]:
     """Return a snapshot. `waiters` limits the list. Raises `NotFound`."""
     answer = yield Call(FUNCTIONS["gate_read"], keys.meta, (waiters,))
-    return _gate(keys, answer.reply)
-
-
-def _gate(keys: ObjectKeys, reply: list[Any]) -> GateStatus:
-    reader, head, shared, meta = _head(reply, keys, 4)
-    conditions = tuple(Condition(**each) for each in json.loads(meta["conditions"]))
-    number = {name: int(value) for name, value in meta.items() if value.isdigit()}
-    return GateStatus(
-        spec=GateSpec(conditions, number["timeout"] or None, **_keying(meta)),
-        phase=cast("Any", meta["phase"]),
-        verdict=cast("Any", meta["verdict"]),
-        override=cast("Any", meta.get("override") or None),
-        met=number.get("met", 0),
-        total=number["total"],
-        waiting=int(head[3]),
-        waiters=listeners_of(reader.rows(2)),
-        deadline_ms=number.get("deadline"),
-        opened_ms=number.get("opened"),
-        failed_ms=number.get("failed"),
-        reason=meta.get("reason"),
-        checks=tuple(Check(**each) for each in json.loads(meta.get("checks") or "[]")),
-        evaluated_ms=number.get("evaluated"),
-        asked_ms=number.get("asked"),
-        **shared,
-    )
+    return cast("GateStatus", _status(keys, answer.reply))
 
 
 # --------------------------------------------------------------------- any kind
@@ -424,14 +259,6 @@ READERS: Final[dict[Kind, Callable[..., Flow[Any]]]] = {
     Kind.GATE: read_gate,
 }
 """The reader of each kind. All take an object's keys and a limit of `waiters`."""
-
-
-_PARSERS: Final[dict[Kind, Callable[[ObjectKeys, list[Any]], Any]]] = {
-    **dict.fromkeys((*LEASED, Kind.ONCE), _permits),
-    Kind.BARRIER: _barrier,
-    Kind.WAITGROUP: _waitgroup,
-    Kind.GATE: _gate,
-}
 
 
 def glance(keys: ObjectKeys) -> Flow[Any]:
@@ -489,7 +316,7 @@ def _key_pages(keys: ObjectKeys, which: str, rank: int, count: int, limits: tupl
         answer = yield Call(FUNCTIONS["keys_read"], keys.meta, (which, rank, end - rank, *limits))
         _, next_change_ms, now_ms, total, busy, longest, rank, *rows = answer.reply
         statuses = tuple(
-            _PARSERS[keys.kind](ObjectKeys(keys.namespace, keys.kind, keys.name, unescaped(escaped)), reply)
+            _status(ObjectKeys(keys.namespace, keys.kind, keys.name, unescaped(escaped)), reply)
             for escaped, reply in zip(rows[::2], rows[1::2], strict=True)
         )
         pages.append(KeysStatus(int(total), int(busy), float(longest), int(now_ms), int(next_change_ms), statuses))
