@@ -38,7 +38,7 @@ def bare(url: str, hold: float, *, pipelined: bool = False) -> Callable[[], bool
             if reply[0] == "granted":
                 if pipelined:
                     read()
-                return str(reply[7])
+                return str(reply[2])
             if not pipelined:
                 send(block)
             while (message := read()) and not message[1].startswith("granted"):

@@ -61,7 +61,7 @@ def _milliseconds(client: redis.Redis, kind: str, count: int, step: int) -> floa
     client.config_resetstat()
     for request in requests:
         request.succeed("")
-    (token,) = {int(send(request.call("try"))[7]) for request in requests}
+    (token,) = {int(send(request.call("try"))[2]) for request in requests}
     for request in requests[::step]:
         send(release_call(MUTEX, "all", token, member=request.member))
     return float(cast("Any", client.info("commandstats"))["cmdstat_fcall"]["usec"]) / 1000

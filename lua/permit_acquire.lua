@@ -6,15 +6,8 @@
 -- that its client holds.
 -- KEY: object
 -- ARGV: request holder mode priority ttl pod uid node permits (object permits)* (option value)*
--- REPLY: code next_change_ms object position waiting in_use permits (token expires_in_ms)*, or for a waiter now_ms
--- REPLY: after now_ms, a try that a window or a pause refuses has retry_after_ms
--- REPLY: with a cap, that is -1 for other replies; the permits that the holder's namespace uses and the cap follow
--- REPLY: a request that is superseded has all of these, and then the winner
--- REPLY: one for a paused object has an empty winner, and then the pause as it is stored
--- REPLY: `held` has, after next_change_ms, only the other clients: ask again with those that have `ended`
--- REPLY: a grant ends with the slots of each object, if any has some
--- REPLY: a grant has a next_change_ms if its holder may be asked to stop: the time between its looks for that
--- REPLY: expires_in_ms is -1 for a lease without an end, and -2 for a start, which ends by itself
+-- REPLY: code next_change_ms (token expires_in_ms)* (field value)*
+-- REPLY: only a grant has tokens; expires_in_ms is -1 without an end, and -2 for a start, which ends by itself
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
 
 --@import claims: stand_guard
@@ -35,12 +28,12 @@
 --@import permits: lifecycle, return_lease
 --@import places: stands_in
 --@import pod_notes: note_pod
+--@import records: records
 --@import requests: forget_waiter, leave_queue, read_request, wake_followers
 --@import shares: shares
 --@import shortcuts: acquire_shortcut
 --@import turns: serve
 
-local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to stop
 local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
 
 -- Opens the objects of a request, and creates the keys among them.
@@ -121,10 +114,7 @@ local function grant_at_once(asked)
   local token = describe_lease(object, asked, permits, moment, false)
   conclude(object)
   announce(object)
-  return {
-    GRANTED, -1, object.id, 1, 0, in_use(object), object.permits, token,
-    object.window and STARTED or until_moment(moment),
-  }
+  return {GRANTED, -1, token, object.window and STARTED or until_moment(moment)}
 end
 
 local function grant_now(asked)
@@ -378,19 +368,23 @@ local function retry_after(asked)
   return moment > NOW and moment < math.huge and until_moment(moment) or nil
 end
 
-local function granted(asked, object)
-  local reply = {GRANTED, -1, object.id, 1, 0, in_use(object), object.permits}
+-- Returns the reply to a grant. `slots` has those of each object, and a `replaceable` holder may be asked to stop.
+local function granted(asked)
+  local reply, more = {GRANTED, -1}, {}
   for i, item in ipairs(asked.items) do
-    reply[2] = item.object.conflict == 'Replace' and STOP_CHECK or reply[2]
     reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
     reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
-  end
-  if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
-    for _, item in ipairs(asked.items) do
-      reply[#reply + 1] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+    if item.object.conflict == 'Replace' then
+      more.replaceable = 1
     end
   end
-  return reply
+  if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
+    more.slots = {}
+    for i, item in ipairs(asked.items) do
+      more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+    end
+  end
+  return records.append(reply, more)
 end
 
 operation('permit_acquire', GROWS, function()
@@ -410,9 +404,9 @@ operation('permit_acquire', GROWS, function()
   CALLER_AT = CALLER and code == QUEUED and object
   finish()
   if code == GRANTED then
-    return granted(asked, object)
+    return granted(asked)
   elseif code == HELD then
-    return {code, -1, asked.predecessors}
+    return {code, -1, 'clients', asked.predecessors} -- the caller asks again with those that have `ended`
   end
   local rank = code == QUEUED and call('ZRANK', object.queue, entry_of(object, asked)) or 0
   next_change = next_change or look_again(object, rank)
@@ -423,18 +417,11 @@ operation('permit_acquire', GROWS, function()
   if code == QUEUED and not object.epoch then
     code = ABSENT
   end
-  reply = {
-    code, next_change, object.id, rank + 1, call('ZCARD', object.queue), in_use(object), object.permits, text(NOW),
-    code == REFUSED and retry_after(asked) or nil,
-  }
-  if winner then
-    reply[9], reply[10], reply[11], reply[12] = -1, 0, 0, winner
-  elseif object.cap then
-    reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
-  end
-  if object.pause and not winner then
-    reply[9], reply[10], reply[11] = reply[9] or -1, reply[10] or 0, reply[11] or 0
-    reply[12], reply[13] = '', object.pause.stored
-  end
-  return reply
+  -- The class Reply in flows/acquisition/requests.py describes these fields.
+  return records.append({code, next_change}, {
+    object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
+    permits = object.permits, now_ms = text(NOW), retry_after_ms = code == REFUSED and retry_after(asked),
+    cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
+    winner = winner, pause = object.pause and object.pause.stored,
+  })
 end, acquire_shortcut)

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_9d0b1ca525"
+NAME: Final = "konductor_501de59ead"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -75,9 +75,8 @@ local function acquire_shortcut(meta, args)
   call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
     'token', token, 'permits', '1', 'detail', ends, 'name', '')
   call('HSET', meta, 'token', token, 'grants', text(grants + 1), 'calm', NOW + ttl < calm and ends or m[1])
-  local object = kind .. '/' .. name
-  announce_at(prefix, object, now)
-  return {GRANTED, -1, object, 1, 0, used, permits, token, ttl}
+  announce_at(prefix, kind .. '/' .. name, now)
+  return {GRANTED, -1, token, ttl}
 end
 
 local function release_shortcut(meta, args)

@@ -19,6 +19,7 @@ from konductor_core.errors import (
 )
 from konductor_core.flows.acquisition.permits import RENEW, AcquireRequest, LeaseState, acquire
 from konductor_core.flows.acquisition.requests import ACQUIRE
+from konductor_core.flows.protocol.records import to_words
 from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Block, Call, Receive, Send, Sleep
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
@@ -29,6 +30,7 @@ from tests.flows.stage import Stage, nearly
 
 AWAY = Unavailable("Redis at x cannot be reached", passing=True)
 SECOND = 1_000
+BUSY = {"object": "semaphore/x", "position": 1, "waiting": 2, "in_use": 3, "permits": 3}
 
 
 def a_request(*, names: tuple[str, ...] = ("x",)) -> AcquireRequest:
@@ -37,11 +39,11 @@ def a_request(*, names: tuple[str, ...] = ("x",)) -> AcquireRequest:
 
 
 def granted(stage: Stage, token: int = 7, left: int = 30 * SECOND, *, after: float = 0.0, **counts: int) -> None:
-    stage.reply("granted", -1, "semaphore/x", 1, 0, 1, 1, str(token), left, after=after, **counts)
+    stage.reply("granted", -1, str(token), left, after=after, **counts)
 
 
 def queued(stage: Stage, *, look: int = -1, position: int = 1, code: str = "queued", permits: int = 3) -> None:
-    stage.reply(code, look, "semaphore/x", position, 2, 3, permits)
+    stage.reply(code, look, *to_words(BUSY | {"position": position, "permits": permits}))
 
 
 def waiting(timeout_ms: int | None = None, request: AcquireRequest | None = None, *, look: int = -1) -> Stage:
@@ -73,7 +75,7 @@ def test_a_try_that_is_granted_takes_one_call() -> None:
 
 def test_a_try_that_would_block_is_refused_and_cancels_nothing() -> None:
     stage = Stage(acquire(a_request(), 0))
-    stage.reply("refused", -1, "semaphore/x", 1, 2, 3, 3)
+    stage.reply("refused", -1, *to_words(BUSY))
     assert isinstance(stage.error, WouldBlock)
     assert "3/3 permits in use, 2 waiting" in str(stage.error)
 
@@ -134,7 +136,7 @@ def test_a_lease_without_an_end_has_no_deadline() -> None:
 
 def test_each_of_several_leases_has_its_own_deadline() -> None:
     stage = Stage(acquire(a_request(names=("x", "y", "z")), 0), now=0.0)
-    stage.reply("granted", -1, "semaphore/x", 1, 0, 1, 1, "7", 30_000, "8", 10_000, "9", -1)
+    stage.reply("granted", -1, "7", 30_000, "8", 10_000, "9", -1)
     holds: list[LeaseState] = stage.result
     assert [(hold.token, hold.ttl_ms) for hold in holds] == [(7, 30_000), (8, 10_000), (9, 0)]
     assert [hold.deadline for hold in holds] == [nearly(30), nearly(10), float("inf")]
@@ -274,7 +276,7 @@ def woken(*, claims: bool, after: float = 0.0, ttl_ms: int = 30 * SECOND) -> Sta
     request = a_request()
     request.claims = claims
     stage = Stage(acquire(request, None), now=100.0)
-    stage.reply("queued", -1, "semaphore/x", 1, 2, 3, 3, "5000", after=0.1)
+    stage.reply("queued", -1, *to_words(BUSY), "now_ms", "5000", after=0.1)
     stage.answer(f"granted 8000 7 {ttl_ms}", after=3 + after)
     return stage
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.flows.acquisition.permits import AcquireRequest, release_call
+from konductor_core.flows.protocol.records import to_record
 from konductor_core.flows.protocol.steps import Call
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
@@ -65,13 +66,14 @@ class Reply:
 
     code: str
     next_change_ms: int
-    object: str
-    position: int
-    waiting: int
-    in_use: int
-    permits: int
     tokens: tuple[int, ...]
     left_ms: tuple[int, ...]
+    object: str | None = None
+    position: int | None = None
+    waiting: int | None = None
+    in_use: int | None = None
+    permits: int | None = None
+    replaceable: int = 0
     retry_after_ms: int = -1
     share: int = 0
     cap: int = 0
@@ -103,16 +105,13 @@ class Request:
         self.bench.killed.discard(self.id)
         reply = self.bench.run(self.spec.call(mode))
         if reply[0] == Code.HELD:
-            self.spec.succeed(reply[2])
+            self.spec.succeed(to_record(reply, 2)["clients"])
             reply = self.bench.run(self.spec.call(mode))
-        code, next_change_ms, name, position, waiting, in_use, permits, *rest = reply
-        end = 2 * len(self.spec.objects)
-        grants, more = (rest[:end], []) if code == Code.GRANTED else ([], rest[1:])
-        slots = tuple(" ".join(rest[end:]).split()) if grants else ()
-        tokens, left_ms = tuple(map(int, grants[::2])), tuple(grants[1::2])
-        return Reply(
-            code, next_change_ms, name, position, waiting, in_use, permits, tokens, left_ms, *more, slots=slots
-        )
+        end = 2 + 2 * len(self.spec.objects) if reply[0] == Code.GRANTED else 2
+        fields = to_record(reply, end)
+        fields.pop("now_ms", None)
+        slots = tuple(" ".join(fields.pop("slots", ())).split())
+        return Reply(*reply[:2], tuple(map(int, reply[2:end:2])), tuple(reply[3:end:2]), slots=slots, **fields)
 
     def wait(self) -> Reply:
         """Ask, heartbeat, or confirm."""

@@ -6,7 +6,7 @@ import fakeredis
 import pytest
 import redis
 
-from konductor_core.flows.protocol.records import to_words
+from konductor_core.flows.protocol.records import to_record, to_words
 from tests.support.clocks import FakeClock
 from tools.lua_library import FILES, build
 
@@ -25,9 +25,11 @@ class Server:
 
     def call(self, operation, target, *args):
         try:
-            return self.client.fcall(f"{self.name}_{operation}", 1, f"konductor:{{ns}}:{target}", *args)
+            reply = self.client.fcall(f"{self.name}_{operation}", 1, f"konductor:{{ns}}:{target}", *args)
         except redis.ResponseError as error:
             return str(error).replace(self.name, "library")
+        is_named = operation == "permit_acquire" and reply[0] != "granted"  # its fields come in any order
+        return [*reply[:2], to_record(reply, 2)] if is_named else reply
 
     def contents(self):
         return {key: (self._read(key), self.client.pttl(key)) for key in self.client.scan_iter(count=10_000)}
@@ -83,7 +85,7 @@ def test_replies_and_data_are_the_same_with_and_without_them(monkeypatch, seed):
         reply = short.call(*call)
         assert reply == whole.call(*call), call
         if reply[0] == "granted":
-            tokens[call[1], call[3]] = reply[7]
+            tokens[call[1], call[3]] = reply[2]
         if number % 10 == 9:
             assert short.contents() == whole.contents(), call
         clock.advance(chance.choice((0, 1, 1, 20, 20, 150)) if chance.random() < 0.99 else chance.choice((-50, 70_000)))

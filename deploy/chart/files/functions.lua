@@ -1,5 +1,5 @@
-#!lua name=konductor_9d0b1ca525
-local LIBRARY = 'konductor_9d0b1ca525'
+#!lua name=konductor_501de59ead
+local LIBRARY = 'konductor_501de59ead'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3145,9 +3145,8 @@ call('PEXPIREAT', twin, ends)
 call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
 'token', token, 'permits', '1', 'detail', ends, 'name', '')
 call('HSET', meta, 'token', token, 'grants', text(grants + 1), 'calm', NOW + ttl < calm and ends or m[1])
-local object = kind .. '/' .. name
-announce_at(prefix, object, now)
-return {'granted', -1, object, 1, 0, used, permits, token, ttl}
+announce_at(prefix, kind .. '/' .. name, now)
+return {'granted', -1, token, ttl}
 end
 local function release_shortcut(meta, args)
 local prefix, kind, name = string.match(meta, PLAIN_KEY)
@@ -4047,12 +4046,12 @@ lib.permits.head_of, lib.permits.in_use, lib.permits.is_too_large, lib.permits.o
 local lifecycle, return_lease = lib.permits.lifecycle, lib.permits.return_lease
 local stands_in = lib.places.stands_in
 local note_pod = lib.pod_notes.note_pod
+local records = lib.records.records
 local forget_waiter, leave_queue, read_request, wake_followers = lib.requests.forget_waiter,
 lib.requests.leave_queue, lib.requests.read_request, lib.requests.wake_followers
 local shares = lib.shares.shares
 local acquire_shortcut = lib.shortcuts.acquire_shortcut
 local serve = lib.turns.serve
-local STOP_CHECK = 1000 -- ms between two looks of a holder that may be asked to stop
 local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
 local function open_items(asked)
 for _, item in ipairs(asked.items) do
@@ -4122,10 +4121,7 @@ end
 local token = describe_lease(object, asked, permits, moment, false)
 conclude(object)
 announce(object)
-return {
-'granted', -1, object.id, 1, 0, in_use(object), object.permits, token,
-object.window and STARTED or until_moment(moment),
-}
+return {'granted', -1, token, object.window and STARTED or until_moment(moment)}
 end
 local function grant_now(asked)
 for _, item in ipairs(asked.items) do
@@ -4350,19 +4346,22 @@ moment = math.max(moment, object.pause and object.pause.ends or 0)
 end
 return moment > NOW and moment < math.huge and until_moment(moment) or nil
 end
-local function granted(asked, object)
-local reply = {'granted', -1, object.id, 1, 0, in_use(object), object.permits}
+local function granted(asked)
+local reply, more = {'granted', -1}, {}
 for i, item in ipairs(asked.items) do
-reply[2] = item.object.conflict == 'Replace' and STOP_CHECK or reply[2]
 reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
 reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
+if item.object.conflict == 'Replace' then
+more.replaceable = 1
+end
 end
 if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
-for _, item in ipairs(asked.items) do
-reply[#reply + 1] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+more.slots = {}
+for i, item in ipairs(asked.items) do
+more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
 end
 end
-return reply
+return records.append(reply, more)
 end
 operation('permit_acquire', GROWS, function()
 local asked = read_arguments()
@@ -4381,9 +4380,9 @@ end
 CALLER_AT = CALLER and code == 'queued' and object
 finish()
 if code == 'granted' then
-return granted(asked, object)
+return granted(asked)
 elseif code == 'held' then
-return {code, -1, asked.predecessors}
+return {code, -1, 'clients', asked.predecessors} -- the caller asks again with those that have `ended`
 end
 local rank = code == 'queued' and call('ZRANK', object.queue, entry_of(object, asked)) or 0
 next_change = next_change or look_again(object, rank)
@@ -4394,20 +4393,12 @@ end
 if code == 'queued' and not object.epoch then
 code = 'absent'
 end
-reply = {
-code, next_change, object.id, rank + 1, call('ZCARD', object.queue), in_use(object), object.permits, text(NOW),
-code == 'refused' and retry_after(asked) or nil,
-}
-if winner then
-reply[9], reply[10], reply[11], reply[12] = -1, 0, 0, winner
-elseif object.cap then
-reply[9], reply[10], reply[11] = reply[9] or -1, shares.of(object, namespace_of(asked.holder)), object.cap
-end
-if object.pause and not winner then
-reply[9], reply[10], reply[11] = reply[9] or -1, reply[10] or 0, reply[11] or 0
-reply[12], reply[13] = '', object.pause.stored
-end
-return reply
+return records.append({code, next_change}, {
+object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
+permits = object.permits, now_ms = text(NOW), retry_after_ms = code == 'refused' and retry_after(asked),
+cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
+winner = winner, pause = object.pause and object.pause.stored,
+})
 end, acquire_shortcut)
 end
 do

@@ -85,7 +85,7 @@ def ask(request: AcquireRequest) -> Flow[str]:
     answer = yield request.call("wait")
     code = str(answer.reply[0])
     if code != Code.GRANTED and code not in PATIENT:
-        raise refusal(request, Reply(*answer.reply[:13]))
+        raise refusal(request, Reply.parse(answer.reply))
     return code
 
 

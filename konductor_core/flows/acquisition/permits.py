@@ -23,6 +23,7 @@ from konductor_core.errors import (
 from konductor_core.flows.acquisition.refusals import refusal
 from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
 from konductor_core.flows.protocol.objects import absent
+from konductor_core.flows.protocol.records import to_record
 from konductor_core.flows.protocol.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
@@ -195,7 +196,7 @@ def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[Lease
 
 def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) -> Flow[Answer]:
     """Send the request again, with the other clients of its holder that have ended."""
-    request.succeed(answer.reply[2])
+    request.succeed(Reply.parse(answer.reply).clients)
     return cast("Answer", (yield request.call(mode, seconds)))
 
 
@@ -211,7 +212,8 @@ def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState
                     f"{hold.keys.id} has a ttl of {hold.ttl_ms}ms, which passes before a waiter knows of its grant",
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
-    return Reply(*answer.reply[: 8 if answer.reply[0] == Code.GRANTED else 13])._replace(sent=answer.sent)
+        return Reply(Code.GRANTED, -1)
+    return Reply.parse(answer.reply, answer.sent)
 
 
 def _holds(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
@@ -220,18 +222,20 @@ def _holds(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
             f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
             hint="check the replicas, or lower KONDUCTOR_MIN_REPLICAS",
         )
-    end = 7 + 2 * len(request.objects)
-    grants, sent, holder = iter(answer.reply[7:end]), answer.sent, request.holder
+    end = 2 + 2 * len(request.objects)
+    grants, sent, holder = iter(answer.reply[2:end]), answer.sent, request.holder
     holds = [
         LeaseState(each, holder, permits, int(token), left_ms, since=sent)
         for each, permits, token, left_ms in zip(request.objects, request.permits, grants, grants, strict=True)
     ]
     for hold in holds:
         hold.member, hold.sharing = request.member, request.sharing
-        hold.may_be_replaced = answer.reply[1] > 0 and hold.keys.kind is Kind.MUTEX
     if len(answer.reply) > end:
-        for hold, slots in zip(holds, answer.reply[end:], strict=True):
-            hold.slots = tuple(slots.split())
+        more = to_record(answer.reply, end)
+        for at, hold in enumerate(holds):
+            hold.may_be_replaced = "replaceable" in more and hold.keys.kind is Kind.MUTEX
+            if "slots" in more:
+                hold.slots = tuple(more["slots"][at].split())
     return holds
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput, NotFound, WaitTimeout
+from konductor_core.flows.protocol.records import to_record
 from konductor_core.flows.protocol.steps import REPORTED, Call
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage import keys
@@ -139,15 +140,16 @@ class AcquireRequest:
 
 
 class Reply(NamedTuple):
-    """The reply to an acquire, without the leases of a grant."""
+    """The reply to an acquire, without the leases of a grant. The function sends each field under its name here."""
 
     code: str
     next_change_ms: int
-    object: str
-    position: int
-    waiting: int
-    in_use: int
-    permits: int
+    object: str = ""
+    """The object that has decided. The other fields are of this object."""
+    position: int = 0
+    waiting: int = 0
+    in_use: int = 0
+    permits: int = 0
     now_ms: str = ""
     """The server's time of a reply to a waiter."""
     retry_after_ms: int = -1
@@ -159,8 +161,15 @@ class Reply(NamedTuple):
     """The holder that has superseded the request."""
     pause: str = ""
     """The pause of the object, as it is stored."""
+    clients: str = ""
+    """Of the code `held`: the other clients that hold under this name, one on each line."""
     sent: float = 0.0
     """The moment of the boot clock just before the request was sent."""
+
+    @classmethod
+    def parse(cls, words: list[Any], sent: float = 0.0) -> Reply:
+        """Return a reply that is no grant."""
+        return cls(words[0], words[1], sent=sent, **to_record(words, 2))
 
     def describe(self) -> str:
         """Return the progress of a queued request."""
