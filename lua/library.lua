@@ -17,6 +17,7 @@
 --@include dirty_clean
 
 -- Semaphore, Lease, Mutex, RWMutex and Once grant permits.
+--@include lib/plain
 --@include lib/guests
 --@include lib/pod_notes
 --@include lib/shares

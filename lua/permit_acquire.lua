@@ -27,6 +27,7 @@
 --@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named
 --@import permits: lifecycle, return_lease
 --@import places: stands_in
+--@import plain: plain
 --@import pod_notes: note_pod
 --@import records: records
 --@import requests: forget_waiter, leave_queue, read_request, wake_followers
@@ -34,6 +35,7 @@
 --@import shortcuts: acquire_shortcut
 --@import turns: serve
 
+local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
 local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
 
 -- Opens the objects of a request, and creates the keys among them.
@@ -47,6 +49,7 @@ end
 local function read_pairs(asked)
   for i = 11, #ARGV, 2 do
     local name = ARGV[i - 1]
+    asked.is_plain = asked.is_plain and plain.OPTIONS[name]
     if name == 'time' or name == 'hold' then
       asked[name] = whole(i, name, 0)
     elseif TEXT_OPTIONS[name] then
@@ -70,7 +73,7 @@ local function read_arguments()
   local asked = {
     id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
     priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
-    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '',
+    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '', is_plain = true,
     items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
   }
   read_pairs(asked)
@@ -102,9 +105,9 @@ end
 -- The common case: one object, no waiters, it fits, the holder is new. Returns the reply, or nil.
 local function grant_at_once(asked)
   local permits, object = asked.items[1].permits, asked.items[1].object
-  if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
-    or is_parked(asked.id) or asked.is_cancelled or asked.is_known or asked.hold or object.conflict
-    or object.slots or is_uninvited(asked.holder) then
+  if object.waiters > 0 or not plain.is_plain(object.features, AT_ONCE_HANDLES)
+    or not fits(object, asked.holder, permits) or would_never_end(asked, object)
+    or is_parked(asked.id) or asked.is_cancelled or asked.is_known or is_uninvited(asked.holder) then
     return nil
   end
   local moment = moment_for(asked, object)
@@ -390,7 +393,7 @@ end
 operation('permit_acquire', GROWS, function()
   local asked = read_arguments()
   note_pod(PREFIX, asked.uid, asked.installation)
-  local reply = #asked.items == 1 and grant_at_once(asked)
+  local reply = asked.is_plain and grant_at_once(asked)
   if reply then
     return reply
   end
@@ -422,6 +425,6 @@ operation('permit_acquire', GROWS, function()
     object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
     permits = object.permits, now_ms = text(NOW), retry_after_ms = code == REFUSED and retry_after(asked),
     cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
-    winner = winner, pause = object.pause and object.pause.stored,
+    winner = winner, pause = object.pause and object.pause.stored, must_ask = not asked.is_plain and 1,
   })
 end, acquire_shortcut)

@@ -83,10 +83,17 @@ do
   end
 
   -- True if a key with permits has all of its parent's spec. Earlier releases copy only the fields that they know.
-  local function is_whole(object)
+  local function has_whole_spec(object, fields)
     local parent = object.inherited
-    return not parent or (not parent.cap) == (not object.cap) and parent.conflict == (object.conflict or false)
-      and tonumber(parent.permits or '') == object.permits
+    if not parent then
+      return true
+    end
+    for i = 1, #fields do
+      if parent.features[fields[i]] ~= object.features[fields[i]] then
+        return false
+      end
+    end
+    return tonumber(parent.permits) == object.permits
   end
 
   -- Brings an object up to date for a call. A key gets its parent's spec if that has changed, and ends with its
@@ -102,7 +109,7 @@ do
       object.used = use == MAKES
     end
     local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
-    if version and version == object.keyed and is_whole(object) then
+    if version and version == object.keyed and has_whole_spec(object, kind.fields) then
       return
     end
     local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')

@@ -6,18 +6,22 @@
 --@import journal: set
 --@import keys: keys
 --@import pauses: pauses
+--@import plain: plain
 --@import slots: slots
 --@export limits
 
 local limits = {}
+local read_hash = plain.reader{'keyed', 'permits'}
 
 -- Reads what a key depends on in its parent. Its `permits` are those of an override, if one names the key.
 local function read_parent(object)
-  local p = weigh(call('HMGET', object.parent, 'keyed', 'cap', 'conflict', 'permits', 'limit', 'overrides', 'paused'))
-  local _, last = string.find(p[6] or '', ' ' .. object.key .. '=', 1, true)
+  local values, features = read_hash(object.parent)
+  local version, permits = unpack(weigh(values))
+  local _, last = string.find(features.overrides or '', ' ' .. object.key .. '=', 1, true)
   return {
-    version = p[1], cap = p[2], conflict = p[3], paused = p[7],
-    permits = last and string.match(p[6], '^%d+', last + 1) or p[4] == '0' and p[5] or p[4],
+    version = version, features = features, paused = features.paused,
+    permits = last and string.match(features.overrides, '^%d+', last + 1) or permits == '0' and features.limit
+      or permits,
   }
 end
 

@@ -6,6 +6,7 @@
 --@import names: acquire_keys, lease_key
 --@import pauses: pauses
 --@import permits: drop_lease, entry_of, lifecycle
+--@import plain: plain
 --@import records: FIELDS, records
 --@import requests: leave_queue, order_of, read_request
 --@import retries: next_epoch, recall, remember
@@ -178,6 +179,7 @@ do
       end
     end
     call('HDEL', object.meta, unpack(unset))
+    plain.note_spec(object, spec)
     object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
     slots.define(object, spec.slots)
     object.is_hidden = false

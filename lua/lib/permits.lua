@@ -6,6 +6,7 @@
 --@import keys: MENTIONS, keys
 --@import limits: limits
 --@import names: acquire_keys, id_of, lease_key, meta_of, spare_key
+--@import plain: plain
 --@import retries: forget, remember
 --@import shares: shares
 --@import slots: slots
@@ -236,29 +237,33 @@ local function terms_of(object)
   return object.terms
 end
 
+local read_hash = plain.reader{
+  'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'keyed', 'kept', 'wanted', 'shares',
+}
+
 -- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
 -- object in another way. For a calm object, only its hash is read. `use` is that of `keys.follow`.
 local function open(id, meta, use)
-  local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-    'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict', 'limit', 'paused')
+  local values, features = read_hash(meta)
+  local epoch, permits, ttl, token, extra, grants, expiries, calm, keyed, kept, wanted, sums = unpack(values)
   local object = {
     id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
-    ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
-    permits = tonumber(m[2]) or 0, ttl = tonumber(m[3]) or 0, token = tonumber(m[4]) or 0,
-    extra = tonumber(m[5]) or 0, grants = tonumber(m[6]) or 0, expiries = tonumber(m[7]) or 0,
-    calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
-    kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
-    wanted = tonumber(m[14] or '') or 0, cap = m[15] and tonumber(m[15]), count = false, ends = false, offers = 0,
-    skipped = 0, conflict = m[17],
+    ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = epoch,
+    permits = tonumber(permits) or 0, ttl = tonumber(ttl) or 0, token = tonumber(token) or 0,
+    extra = tonumber(extra) or 0, grants = tonumber(grants) or 0, expiries = tonumber(expiries) or 0,
+    calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
+    features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
+    keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
+    waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object
   OBJECTS[id] = object
-  if m[18] or m[19] or object.parent then
-    limits.load(object, m[18], m[19])
+  if features.limit or features.paused or object.parent then
+    limits.load(object, features.limit, features.paused)
   end
   if object.cap then
-    shares.load(object, m[16], m[4])
+    shares.load(object, sums, token)
   end
   if object.calm <= NOW then
     look(object)

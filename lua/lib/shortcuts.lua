@@ -1,25 +1,28 @@
--- Straight-line code for the commonest acquire and release: one permit of a calm object without a key, window, cap,
--- slots, pause or `onConflict`, and a lease with one member.
+-- Straight-line code for the commonest acquire and release: one permit of a calm, plain object without a key, and a
+-- lease with one member.
 -- A shortcut does exactly what its operation would, or returns nil before its first write. A test compares the two.
 -- It runs before `begin_call`. Its first read is of a key that does not exist, and so fails while a slot moves.
 
 --@import journal: HISTORY_LENGTH, announce_at
 --@import member_lists: member_name
+--@import plain: plain
 --@import pod_notes: note_pod
 --@export acquire_shortcut, release_shortcut
 
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
 
--- The options of a request that leave it a common one.
-local HARMLESS = {block = true, client = true, installation = true, time = true, work = true}
+local read_for_acquire = plain.reader{'calm', 'permits', 'ttl', 'token', 'extra', 'grants'}
+local read_for_release = plain.reader{'calm', 'extra', 'expiries', 'epoch'}
+local RELEASE_HANDLES = {conflict = true}
 
 -- Returns the client that the options of a request name, or '', and the installation; nil if there are other objects
 -- or options.
 local function client_in(args)
   local client, installation = '', nil
   for i = 10, #args, 2 do
-    if not HARMLESS[args[i]] or not args[i + 1] or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
+    if not plain.OPTIONS[args[i]] or not args[i + 1]
+      or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
       return nil
     end
     client = args[i] == 'client' and args[i + 1] or client
@@ -46,11 +49,9 @@ local function acquire_shortcut(meta, args)
     or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
     return nil
   end
-  local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap',
-    'conflict', 'limit')
+  local m, features = read_for_acquire(meta)
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11] or m[12]
-    or call('HLEN', prefix .. 'request:' .. id) > 0 then
+  if not calm or calm == 0 or not plain.is_plain(features) or call('HLEN', prefix .. 'request:' .. id) > 0 then
     return nil
   end
   NOW, NOW_US = read_clock()
@@ -84,9 +85,9 @@ local function release_shortcut(meta, args)
   if not prefix or #args < 5 then
     return nil
   end
-  local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap', 'limit')
+  local m, features = read_for_release(meta)
   local calm = tonumber(m[1])
-  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] or m[8] then
+  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or not plain.is_plain(features, RELEASE_HANDLES) then
     return nil
   end
   local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]

@@ -9,9 +9,17 @@
 --@import names: is_parked, request_key, wake_key
 --@import permits: entry_of, in_use, object_named, terms_of
 --@import places: mark_waiter, settle
+--@import plain: plain
 --@import requests: leave_queue, promote, read_request, wake_followers
 --@import shares: shares
 --@export serve
+
+-- The features with which a waiter may begin on a message. Not so where a start counts from the call that confirms it,
+-- where a holder may be replaced before, and where only a reply names the slots. A pause has ended at a grant, and a
+-- once that was done has been reset.
+local MESSAGE_HANDLES = {
+  cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
+}
 
 local function count_wait(object, request)
   local terms = terms_of(object)
@@ -30,7 +38,7 @@ local function admit(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
     local ttl = ttl_for(request, object)
-    must_ask = must_ask or object.window or object.conflict == 'Replace' or object.slots
+    must_ask = must_ask or not plain.is_plain(object.features, MESSAGE_HANDLES)
     leave_queue(object, entry_of(object, request), not mine)
     if #request.items > 1 then
       key_lists.unwant(object, request.id)
@@ -54,7 +62,6 @@ local function admit(request)
     call('UNLINK', request_key(request.id), wake_key(request.id))
     CALLER_TOKENS = tokens
   elseif must_ask then
-    -- A start counts from the call that confirms it, a holder may be replaced before, and only a reply names slots.
     wake(request.id, 'look')
   else
     wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))

@@ -73,6 +73,7 @@ class Reply:
     waiting: int | None = None
     in_use: int | None = None
     permits: int | None = None
+    must_ask: int = 0
     replaceable: int = 0
     retry_after_ms: int = -1
     share: int = 0

@@ -1,5 +1,5 @@
-#!lua name=konductor_501de59ead
-local LIBRARY = 'konductor_501de59ead'
+#!lua name=konductor_f9c7f4d04e
+local LIBRARY = 'konductor_f9c7f4d04e'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -679,10 +679,17 @@ spec.permits, spec.keyed = '0', no_version(spec.keyed)
 end
 return spec
 end
-local function is_whole(object)
+local function has_whole_spec(object, fields)
 local parent = object.inherited
-return not parent or (not parent.cap) == (not object.cap) and parent.conflict == (object.conflict or false)
-and tonumber(parent.permits or '') == object.permits
+if not parent then
+return true
+end
+for i = 1, #fields do
+if parent.features[fields[i]] ~= object.features[fields[i]] then
+return false
+end
+end
+return tonumber(parent.permits) == object.permits
 end
 function keys.follow(object, use, kind)
 if not object.parent then
@@ -694,7 +701,7 @@ elseif use ~= MENTIONS then
 object.used = use == MAKES
 end
 local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
-if version and version == object.keyed and is_whole(object) then
+if version and version == object.keyed and has_whole_spec(object, kind.fields) then
 return
 end
 local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
@@ -891,6 +898,55 @@ end
 end
 return {'cleaned', -1, text(NOW)}
 end)
+end
+do
+local FIELDS = lib.records.FIELDS
+local ORDINARY = {
+bypass = true, created = true, epoch = true, permits = true, policy = true, ttl = true,
+executor = true, result = true,
+}
+local NONE = {}
+local plain = {}
+plain.OPTIONS = {block = true, client = true, ended = true, installation = true, time = true, work = true}
+local function add_special(list, names)
+for i = 1, #names do
+if not ORDINARY[names[i]] then
+list[#list + 1] = names[i]
+end
+end
+return list
+end
+local FEATURES = add_special(add_special({'paused', 'limit'}, FIELDS.permit_spec), FIELDS.permit_state)
+function plain.reader(names)
+local count = #names
+add_special(names, FEATURES)
+return function(meta)
+local values, features = call('HMGET', meta, unpack(names)), {}
+for i = count + 1, #names do
+if values[i] then
+features[names[i]] = values[i]
+end
+end
+return values, features
+end
+end
+function plain.note_spec(object, spec)
+for _, name in ipairs(FIELDS.permit_spec) do
+if not ORDINARY[name] then
+object.features[name] = spec[name]
+end
+end
+end
+function plain.is_plain(features, handled)
+for name, value in pairs(features) do
+local allowed = (handled or NONE)[name]
+if not allowed or allowed ~= true and not allowed[value] then
+return false
+end
+end
+return true
+end
+lib.plain = {plain=plain}
 end
 do
 local guest_of, guests_key = lib.names.guest_of, lib.names.guests_key
@@ -1267,14 +1323,18 @@ do
 local set = lib.journal.set
 local keys = lib.keys.keys
 local pauses = lib.pauses.pauses
+local plain = lib.plain.plain
 local slots = lib.slots.slots
 local limits = {}
+local read_hash = plain.reader{'keyed', 'permits'}
 local function read_parent(object)
-local p = weigh(call('HMGET', object.parent, 'keyed', 'cap', 'conflict', 'permits', 'limit', 'overrides', 'paused'))
-local _, last = string.find(p[6] or '', ' ' .. object.key .. '=', 1, true)
+local values, features = read_hash(object.parent)
+local version, permits = unpack(weigh(values))
+local _, last = string.find(features.overrides or '', ' ' .. object.key .. '=', 1, true)
 return {
-version = p[1], cap = p[2], conflict = p[3], paused = p[7],
-permits = last and string.match(p[6], '^%d+', last + 1) or p[4] == '0' and p[5] or p[4],
+version = version, features = features, paused = features.paused,
+permits = last and string.match(features.overrides, '^%d+', last + 1) or permits == '0' and features.limit
+or permits,
 }
 end
 function limits.load(object, limit, paused)
@@ -1321,6 +1381,7 @@ local MENTIONS, keys = lib.keys.MENTIONS, lib.keys.keys
 local limits = lib.limits.limits
 local acquire_keys, id_of, lease_key, meta_of, spare_key = lib.names.acquire_keys, lib.names.id_of,
 lib.names.lease_key, lib.names.meta_of, lib.names.spare_key
+local plain = lib.plain.plain
 local forget, remember = lib.retries.forget, lib.retries.remember
 local shares = lib.shares.shares
 local slots = lib.slots.slots
@@ -1502,27 +1563,30 @@ several = m[8],
 end
 return object.terms
 end
+local read_hash = plain.reader{
+'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'keyed', 'kept', 'wanted', 'shares',
+}
 local function open(id, meta, use)
-local m = call('HMGET', meta, 'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'done',
-'keyed', 'keyttl', 'kept', 'window', 'wanted', 'cap', 'shares', 'conflict', 'limit', 'paused')
+local values, features = read_hash(meta)
+local epoch, permits, ttl, token, extra, grants, expiries, calm, keyed, kept, wanted, sums = unpack(values)
 local object = {
 id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
-ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = m[1],
-permits = tonumber(m[2]) or 0, ttl = tonumber(m[3]) or 0, token = tonumber(m[4]) or 0,
-extra = tonumber(m[5]) or 0, grants = tonumber(m[6]) or 0, expiries = tonumber(m[7]) or 0,
-calm = tonumber(m[8]) or 0, done = m[9], keyed = m[10], keyttl = tonumber(m[11] or '') or WAITER_TTL,
-kept = score_of(m[12] or '0') or 0, window = tonumber(m[13] or ''), waiters = 0, changed = false, fields = {},
-wanted = tonumber(m[14] or '') or 0, cap = m[15] and tonumber(m[15]), count = false, ends = false, offers = 0,
-skipped = 0, conflict = m[17],
+ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = epoch,
+permits = tonumber(permits) or 0, ttl = tonumber(ttl) or 0, token = tonumber(token) or 0,
+extra = tonumber(extra) or 0, grants = tonumber(grants) or 0, expiries = tonumber(expiries) or 0,
+calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
+features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
+keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
+waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
 }
 keys.note_parent(object)
 OBJECTS[#OBJECTS + 1] = object
 OBJECTS[id] = object
-if m[18] or m[19] or object.parent then
-limits.load(object, m[18], m[19])
+if features.limit or features.paused or object.parent then
+limits.load(object, features.limit, features.paused)
 end
 if object.cap then
-shares.load(object, m[16], m[4])
+shares.load(object, sums, token)
 end
 if object.calm <= NOW then
 look(object)
@@ -2699,9 +2763,13 @@ local is_parked, request_key, wake_key = lib.names.is_parked, lib.names.request_
 local entry_of, in_use, object_named, terms_of = lib.permits.entry_of, lib.permits.in_use,
 lib.permits.object_named, lib.permits.terms_of
 local mark_waiter, settle = lib.places.mark_waiter, lib.places.settle
+local plain = lib.plain.plain
 local leave_queue, promote, read_request, wake_followers = lib.requests.leave_queue, lib.requests.promote,
 lib.requests.read_request, lib.requests.wake_followers
 local shares = lib.shares.shares
+local MESSAGE_HANDLES = {
+cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
+}
 local function count_wait(object, request)
 local terms = terms_of(object)
 local waited = math.max(0, NOW - request.since)
@@ -2716,7 +2784,7 @@ local tokens, grants, must_ask = {}, {}, false
 for _, item in ipairs(request.items) do
 local object = object_named(item.id)
 local ttl = ttl_for(request, object)
-must_ask = must_ask or object.window or object.conflict == 'Replace' or object.slots
+must_ask = must_ask or not plain.is_plain(object.features, MESSAGE_HANDLES)
 leave_queue(object, entry_of(object, request), not mine)
 if #request.items > 1 then
 key_lists.unwant(object, request.id)
@@ -2911,6 +2979,7 @@ local keys = lib.keys.keys
 local acquire_keys, lease_key = lib.names.acquire_keys, lib.names.lease_key
 local pauses = lib.pauses.pauses
 local drop_lease, entry_of, lifecycle = lib.permits.drop_lease, lib.permits.entry_of, lib.permits.lifecycle
+local plain = lib.plain.plain
 local FIELDS, records = lib.records.FIELDS, lib.records.records
 local leave_queue, order_of, read_request = lib.requests.leave_queue, lib.requests.order_of,
 lib.requests.read_request
@@ -3057,6 +3126,7 @@ unset[#unset + 1] = STATE_OF[field]
 end
 end
 call('HDEL', object.meta, unpack(unset))
+plain.note_spec(object, spec)
 object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
 slots.define(object, spec.slots)
 object.is_hidden = false
@@ -3085,14 +3155,18 @@ end
 do
 local HISTORY_LENGTH, announce_at = lib.journal.HISTORY_LENGTH, lib.journal.announce_at
 local member_name = lib.member_lists.member_name
+local plain = lib.plain.plain
 local note_pod = lib.pod_notes.note_pod
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
-local HARMLESS = {block = true, client = true, installation = true, time = true, work = true}
+local read_for_acquire = plain.reader{'calm', 'permits', 'ttl', 'token', 'extra', 'grants'}
+local read_for_release = plain.reader{'calm', 'extra', 'expiries', 'epoch'}
+local RELEASE_HANDLES = {conflict = true}
 local function client_in(args)
 local client, installation = '', nil
 for i = 10, #args, 2 do
-if not HARMLESS[args[i]] or not args[i + 1] or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
+if not plain.OPTIONS[args[i]] or not args[i + 1]
+or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
 return nil
 end
 client = args[i] == 'client' and args[i + 1] or client
@@ -3116,11 +3190,9 @@ if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '
 or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
 return nil
 end
-local m = call('HMGET', meta, 'calm', 'permits', 'ttl', 'token', 'extra', 'grants', 'done', 'keyed', 'window', 'cap',
-'conflict', 'limit')
+local m, features = read_for_acquire(meta)
 local calm = tonumber(m[1])
-if not calm or calm == 0 or m[7] or m[8] or m[9] or m[10] or m[11] or m[12]
-or call('HLEN', prefix .. 'request:' .. id) > 0 then
+if not calm or calm == 0 or not plain.is_plain(features) or call('HLEN', prefix .. 'request:' .. id) > 0 then
 return nil
 end
 NOW, NOW_US = read_clock()
@@ -3153,9 +3225,9 @@ local prefix, kind, name = string.match(meta, PLAIN_KEY)
 if not prefix or #args < 5 then
 return nil
 end
-local m = call('HMGET', meta, 'calm', 'extra', 'expiries', 'epoch', 'keyed', 'window', 'cap', 'limit')
+local m, features = read_for_release(meta)
 local calm = tonumber(m[1])
-if not calm or calm == 0 or m[2] ~= '0' or not m[4] or m[5] or m[6] or m[7] or m[8] then
+if not calm or calm == 0 or m[2] ~= '0' or not m[4] or not plain.is_plain(features, RELEASE_HANDLES) then
 return nil
 end
 local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]
@@ -4045,6 +4117,7 @@ lib.permits.STARTED, lib.permits.check_count, lib.permits.conclude, lib.permits.
 lib.permits.head_of, lib.permits.in_use, lib.permits.is_too_large, lib.permits.object_named
 local lifecycle, return_lease = lib.permits.lifecycle, lib.permits.return_lease
 local stands_in = lib.places.stands_in
+local plain = lib.plain.plain
 local note_pod = lib.pod_notes.note_pod
 local records = lib.records.records
 local forget_waiter, leave_queue, read_request, wake_followers = lib.requests.forget_waiter,
@@ -4052,6 +4125,7 @@ lib.requests.leave_queue, lib.requests.read_request, lib.requests.wake_followers
 local shares = lib.shares.shares
 local acquire_shortcut = lib.shortcuts.acquire_shortcut
 local serve = lib.turns.serve
+local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
 local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
 local function open_items(asked)
 for _, item in ipairs(asked.items) do
@@ -4061,6 +4135,7 @@ end
 local function read_pairs(asked)
 for i = 11, #ARGV, 2 do
 local name = ARGV[i - 1]
+asked.is_plain = asked.is_plain and plain.OPTIONS[name]
 if name == 'time' or name == 'hold' then
 asked[name] = whole(i, name, 0)
 elseif TEXT_OPTIONS[name] then
@@ -4082,7 +4157,7 @@ local function read_arguments()
 local asked = {
 id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
 priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
-pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '',
+pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '', is_plain = true,
 items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
 }
 read_pairs(asked)
@@ -4109,9 +4184,9 @@ return asked.ttl == -1 and object.ttl == 0 and object.epoch and not object.windo
 end
 local function grant_at_once(asked)
 local permits, object = asked.items[1].permits, asked.items[1].object
-if object.waiters > 0 or not fits(object, asked.holder, permits) or would_never_end(asked, object)
-or is_parked(asked.id) or asked.is_cancelled or asked.is_known or asked.hold or object.conflict
-or object.slots or is_uninvited(asked.holder) then
+if object.waiters > 0 or not plain.is_plain(object.features, AT_ONCE_HANDLES)
+or not fits(object, asked.holder, permits) or would_never_end(asked, object)
+or is_parked(asked.id) or asked.is_cancelled or asked.is_known or is_uninvited(asked.holder) then
 return nil
 end
 local moment = moment_for(asked, object)
@@ -4366,7 +4441,7 @@ end
 operation('permit_acquire', GROWS, function()
 local asked = read_arguments()
 note_pod(PREFIX, asked.uid, asked.installation)
-local reply = #asked.items == 1 and grant_at_once(asked)
+local reply = asked.is_plain and grant_at_once(asked)
 if reply then
 return reply
 end
@@ -4397,7 +4472,7 @@ return records.append({code, next_change}, {
 object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
 permits = object.permits, now_ms = text(NOW), retry_after_ms = code == 'refused' and retry_after(asked),
 cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
-winner = winner, pause = object.pause and object.pause.stored,
+winner = winner, pause = object.pause and object.pause.stored, must_ask = not asked.is_plain and 1,
 })
 end, acquire_shortcut)
 end

@@ -273,7 +273,7 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     if (
         word != "granted"
         or len(numbers) != 3
-        or request.is_hold
+        or asked.must_ask
         or not all(each.isdecimal() and len(each) <= LONGEST_NUMBER for each in (*numbers, asked.now_ms))
     ):
         return None  # also for the message of an earlier release, which has only the token

@@ -47,7 +47,6 @@ class AcquireRequest:
         "client",
         "head",
         "holder",
-        "is_hold",
         "is_waiting",
         "key",
         "member",
@@ -78,7 +77,7 @@ class AcquireRequest:
         self.permits = permits
         self.holder = holder
         self.claims = self.is_waiting = False
-        self.member, self.is_hold = member_name(owner, client), is_hold
+        self.member = member_name(owner, client)
         self.request = request or new_request_id()
         self.began, self.client, self.sharing = began, client, sharing
         self.key = objects[0].meta
@@ -161,6 +160,8 @@ class Reply(NamedTuple):
     """The holder that has superseded the request."""
     pause: str = ""
     """The pause of the object, as it is stored."""
+    must_ask: int = 0
+    """1 if the request is not plain: after a grant it is sent again, and a renewal does not confirm it."""
     clients: str = ""
     """Of the code `held`: the other clients that hold under this name, one on each line."""
     sent: float = 0.0
