@@ -1,8 +1,7 @@
--- Notes the participants that a barrier or a wait group waits for, in place of those noted before. A `failure` is
--- '<at_ms> <owed> <sentence>\n<json>', empty for one that is at work, or '-' to remove it. `unlisted` more are at work.
--- A leading zero in `owed` marks a failure that may be repaired, and fails no latch.
+-- Notes the participants that a barrier or a wait group waits for, in place of those noted before. One that has failed
+-- has `at`, `owed`, `final`, a `sentence` and `json`. One that is `gone` is removed. `unlisted` more are at work.
 -- KEY: object
--- ARGV: epoch unlisted (id name failure)*
+-- ARGV: epoch unlisted (+ participants (field value)*)*
 -- REPLY: code next_change_ms lost
 -- GUARANTEE: a failure stays until its work is tried again or counts; a report on another epoch has no effect.
 
@@ -11,21 +10,23 @@
 --@import journal: record
 --@import keys: MAKES, USES
 --@import latch: change, finish, number, tell_progress
+--@import legacy: legacy
 --@import notes: notes
 --@import participants: participants
+--@import records: records
 
 local RECORDED = 50 -- failures of one report that the history gets
 
 -- Returns the participants of the arguments, and whether one has failed.
 local function read_arguments()
-  local list, has_failure = {}, false
-  for i = 3, math.min(#ARGV, LONGEST_ARGS), 3 do
-    local at, lost, rest = string.match(ARGV[i + 2] or '', '^(%d+) (%d+) (.*)')
-    list[#list + 1] = {
-      id = ARGV[i], name = ARGV[i + 1] or '', at = tonumber(at or ''), lost = lost, rest = rest,
-      is_gone = ARGV[i + 2] == '-',
-    }
-    has_failure = has_failure or at
+  local list, has_failure = records.rows(3, 'participants'), false
+  for _, row in ipairs(list) do
+    row.name = row.name or ''
+    if row.at then
+      has_failure = true
+      row.at, row.lost = tonumber(row.at), legacy.owed_text(row.owed, row.final == '1')
+      row.rest = row.sentence .. '\n' .. row.json
+    end
   end
   return list, has_failure
 end
@@ -42,7 +43,7 @@ local function note_failure(object, each, rank)
     notes.put(object, 'failure', each.id, text(at) .. ' ' .. each.lost .. ' ' .. each.rest)
     object.changed = true
     if not is_same and rank <= RECORDED then
-      record(object, 'participant-failed', each.id, '', '', string.match(each.rest, '^[^\n]*'), each.name)
+      record(object, 'participant-failed', each.id, '', '', each.sentence, each.name)
     end
   end
 end
@@ -52,7 +53,7 @@ local function replace(object, counted, list)
   for _, each in ipairs(list) do
     given[each.id] = true
     if each.at and each.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
-      each.at, each.is_gone = nil, true
+      each.at, each.gone = nil, true
     end
   end
   for _, each in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
@@ -66,7 +67,7 @@ local function replace(object, counted, list)
       if given[each.id] then
         note_failure(object, each, rank)
       end
-      if not each.is_gone then
+      if not each.gone then
         call('ZADD', object.coming, (each.at or each.failure) and rank - #list or 1, each.id .. '\n' .. each.name)
       end
     end

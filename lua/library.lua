@@ -6,6 +6,7 @@
 --@prelude lib/operations
 
 --@include lib/records
+--@include lib/legacy
 --@include lib/names
 --@include lib/journal
 --@include lib/retries

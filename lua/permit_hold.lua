@@ -9,6 +9,7 @@
 --@import holds: holds
 --@import keys: USES
 --@import leases: moment_after
+--@import legacy: legacy
 --@import membership: membership
 --@import permits: object_for
 
@@ -21,7 +22,8 @@ local function keep(object, holder, lease, seen)
     return ABSENT, 0
   end
   holds.note(object, holder, seen)
-  return seen < 0 and SUPERSEDED or LOST, seen
+  local _, is_superseded = legacy.read_hold_score(seen)
+  return is_superseded and SUPERSEDED or LOST, seen
 end
 
 operation('permit_hold', FREES, function()

@@ -19,6 +19,7 @@ from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
+from konductor_core.values import legacy
 from konductor_core.values.amounts import leased_object
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import Kind
@@ -82,7 +83,7 @@ def renew(hold: TendedHold) -> Flow[None]:
             del hold.seen[keys]
         elif code == Code.RENEWED:
             hold.is_held, hold.pause = True, min(hold.pause, ttl_ms / SECOND / 3 or LONGEST_PAUSE)
-    if hold.is_held and min(hold.seen.values()) < 0:
+    if hold.is_held and any(map(legacy.is_superseded_hold, hold.seen.values())):
         yield from conclude(hold, "give-up")
 
 
@@ -123,5 +124,5 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
         keys, request = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key), new_request_id()
         yield from count_waiter(keys, hold.holder, request)
         yield Call(LEAVE, keys.meta, (f"pod/{request}",))
-    last_ms = max(map(abs, hold.seen.values()), default=0)
+    last_ms = max(map(legacy.last_held_ms, hold.seen.values()), default=0)
     return "end" if last_ms + (status.spec.key_ttl_ms or 0) < status.now_ms else "keep"

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import json
 from dataclasses import MISSING, fields
-from datetime import datetime
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from konductor_core.models.base import Model, Spec, json_name, shape_of
 from konductor_core.values.durations import to_ms
+from konductor_core.values.kube_objects import moment_ms
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -114,7 +114,7 @@ def encode_status(model: type[Model], document: Mapping[str, Any]) -> Record:
         if value is None or value is False or not is_written:
             continue
         if shape.form == "time":
-            value = round(datetime.fromisoformat(value).timestamp() * 1000)
+            value = moment_ms(value)
         elif shape.form == "duration":
             value = to_ms(value)
         elif shape.of:

@@ -1,5 +1,6 @@
 -- The participants that a barrier or a wait group is known to wait for, and why some of them have failed.
 
+--@import legacy: legacy
 --@import notes: notes
 --@import participants: participants
 --@export coming
@@ -14,8 +15,7 @@ do
     local noted = notes.get(object, 'failure', id) or ''
     local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
     return at and {
-      at = tonumber(at), lost = tonumber(lost), is_final = string.sub(lost, 1, 1) ~= '0', sentence = sentence,
-      json = json,
+      at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
     }
   end
 

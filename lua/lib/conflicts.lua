@@ -4,6 +4,7 @@
 --@import enqueue: leader_of, leave_queues
 --@import holds: holds
 --@import journal: record, wake
+--@import legacy: legacy
 --@import membership: membership
 --@import newest: newest
 --@import permits: in_use
@@ -15,7 +16,6 @@ local conflicts = {}
 
 do
   local POD_MEMORY = 86400000
-  local DEFERRED = '0'
 
   local function mutexes_of(ask)
     local objects = {}
@@ -31,7 +31,9 @@ do
     for _, object in ipairs(objects) do
       time = math.max(time, newest.of(object).time + 1)
     end
-    time = time % 1000 == 0 and time + 1 or time
+    if legacy.is_from_kubernetes(time) then
+      time = time + 1
+    end
     if ask.work ~= '' then
       time = tonumber(recall(objects[1], 'asked/' .. ask.work) or '') or time
       call('SET', memory_key(objects[1], 'asked/' .. ask.work), text(time), 'PX', POD_MEMORY)
@@ -95,7 +97,7 @@ do
     local lease = holding_lease(object)
     if lease and lease.token ~= newest.of(object).stops then
       if object.pause then
-        return DEFERRED .. lease.token
+        return legacy.deferred_stop(lease.token)
       end
       record(object, 'superseded', lease.holder, lease.token, '', ask.holder)
       if lease.hold then
@@ -108,7 +110,7 @@ do
   -- True if a pause has ended, and the holder that it has spared is still there.
   local function is_overdue(object)
     local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
-    return lease and newest.of(object).stops == DEFERRED .. lease.token
+    return lease and newest.of(object).stops == legacy.deferred_stop(lease.token)
   end
 
   -- Makes a request that has not lost the newest of its mutexes.

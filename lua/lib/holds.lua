@@ -1,8 +1,9 @@
 -- Holds: leases that outlast their pods, until a Job has ended or a barrier has opened. The controller renews and ends
 -- them. The namespace lists each until then, also when its lease is lost, so that no later pod acquires it again.
--- The score of an entry is when the lease was last known to be held; it is negative once the hold was superseded.
+-- The score of an entry says when the lease was last known to be held, and whether the hold was superseded.
 
 --@import journal: record
+--@import legacy: legacy
 --@import membership: membership
 --@import names: holds_key
 --@export holds
@@ -63,7 +64,7 @@ do
     if lease then
       holds.let_go(lease, 'its hold was superseded')
     end
-    holds.note(object, holder, -NOW)
+    holds.note(object, holder, legacy.superseded_score())
   end
 
   -- Returns why a request cannot continue its hold, and the object; nil if it can. `ask.hold` is the time at which its
@@ -71,8 +72,9 @@ do
   function holds.objection(ask)
     for _, item in ipairs(ask.items) do
       local seen = holds.seen(item.object, ask.holder)
-      if seen and math.abs(seen) >= ask.hold and not holds.lease_of(item.object, ask.holder) then
-        return seen < 0 and SUPERSEDED or LOST, item.object
+      local last_held, is_superseded = legacy.read_hold_score(seen or 0)
+      if seen and last_held >= ask.hold and not holds.lease_of(item.object, ask.holder) then
+        return is_superseded and SUPERSEDED or LOST, item.object
       end
     end
     return nil

@@ -1,8 +1,9 @@
 -- The newest request of a mutex with `onConflict`. The mutex remembers it after its end, in the field `latest`:
--- '<time> <work> <token> <holder>'. The token is that of the lease which it has asked to stop, if any. With a 0
--- before it, a pause has deferred that.
+-- '<time> <work> <token> <holder>'. The token is that of the lease which it has asked to stop, if any. A pause
+-- defers that: see `legacy.deferred_stop`.
 
 --@import journal: set
+--@import legacy: legacy
 --@export newest
 
 local newest = {}
@@ -25,7 +26,7 @@ do
 
   -- True if one time is surely before another. Kubernetes has only seconds, so a whole second stands for all of it.
   function newest.is_before(time, other)
-    return (time % 1000 == 0 and time + 999 or time) < other
+    return (legacy.is_from_kubernetes(time) and time + 999 or time) < other
   end
 
   -- True if a newer request has superseded one of this time. Requests without a time, or with 0, only queue.

@@ -3,27 +3,19 @@
 -- attempt has done.
 
 --@import latch: number
+--@import legacy: legacy
 --@import notes: notes
 --@export participants
 
 local participants = {}
 
 do
-  local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
-  local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
-
   -- Returns the participant of a call: its id, and name, attempt and pool from ARGV[i] on. Formats 1 and 2 count it
   -- under its `uid`.
   function participants.of(id, i)
     local who = {id = id, name = ARGV[i] or '', attempt = ARGV[i + 1] or '', pool = ARGV[i + 2] or ''}
     who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
     return who
-  end
-
-  -- '<uid>/2', 'extract-2' -> 'extract/2'
-  local function work_of(uid, name)
-    local index = string.match(uid, UID .. '(/%d+)$')
-    return index and string.sub(name, 1, -#index - 1) .. index or name
   end
 
   -- Returns the name of what was counted. Format 2 has that of a finished member only in the history.
@@ -42,13 +34,12 @@ do
     local rows = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
     for i = 1, #rows, 2 do
       local id = rows[i]
-      local is_uid = string.match(id, UID) and may_go_on()
+      local is_uid = legacy.is_uid(id) and may_go_on()
       if is_uid and not (notes.get(object, 'tried', id) or notes.get(object, 'counted', id)) then
         local name = name_of(object, id, tonumber(rows[i + 1]))
-        local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
-        local pool = is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''
+        local pool = legacy.pool_of(name)
         notes.put(object, 'counted', id, pool)
-        notes.put(object, 'counted', work_of(id, name), 'adopted')
+        notes.put(object, 'counted', legacy.work_of(id, name), 'adopted')
         notes.add(object, 'pool', pool, 1)
       end
     end
@@ -64,9 +55,9 @@ do
       object.rows_by_work = {}
       for _, row in ipairs(members_between(counted, '(' .. text(number(object, 'done')), '+inf', LONGEST_ARGS)) do
         local id = string.match(row, '^%+?(.*)')
-        if string.match(id, UID) then
+        if legacy.is_uid(id) then
           local pool = notes.get(object, 'counted', id) or ''
-          local work = pool ~= '' and pool or work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
+          local work = pool ~= '' and pool or legacy.work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
           object.rows_by_work[work] = object.rows_by_work[work] or {}
           table.insert(object.rows_by_work[work], row)
         end
@@ -137,7 +128,8 @@ do
     if who.pool == '' then
       local at = tonumber(call('ZSCORE', counted, who.id) or '') or 0
       return not (at > number(object, 'done') or notes.get(object, 'counted', who.id)
-        or call('ZSCORE', counted, who.uid) or notes.get(object, 'counted', work_of(who.uid, who.name)) == 'adopted'
+        or call('ZSCORE', counted, who.uid)
+        or notes.get(object, 'counted', legacy.work_of(who.uid, who.name)) == 'adopted'
         or notes.count(object, 'attempt', who.attempt) == 0 and notes.count(object, 'pool', who.id) > 0
           and #rows_of(object, counted, who.id) > 0) -- format 3 has a Job of one pod as a pool if it has no completions
     elseif notes.get(object, 'tried', who.uid) then

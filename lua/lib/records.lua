@@ -7,6 +7,8 @@
 
 --@fields
 
+local MOST_ROWS = 1500
+
 local records = {}
 
 -- Returns the record in the arguments from ARGV[first] on, and the lists of records that follow it, by their names.
@@ -25,6 +27,13 @@ function records.read(first)
     end
   end
   return head, lists
+end
+
+-- Returns one list of records in the arguments, as far as one call can look after it.
+function records.rows(first, name)
+  local _, lists = records.read(first)
+  local rows = lists[name] or {}
+  return {unpack(rows, 1, math.min(#rows, MOST_ROWS))}
 end
 
 -- Appends the names and values of a record to a list, and returns the list. Fields that are false are left out.

@@ -33,7 +33,7 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "gate_wait": ("r", "- a"),
     "keys_read": (9, 9, 0, 9, 9),
     "latch_delete": ("r", "cli"),
-    "latch_expect": ("", 0, "a", "name", "7 1 why\n{}"),
+    "latch_expect": ("", 0, "+", "participants", "id", "a", "at", 7, "owed", 1, "sentence", "why", "json", "{}"),
     "latch_fail": ("r", "why"),
     "latch_repeat": ("a", "attempt", 2**50),
     "latch_reopen": ("r", 0, "by a"),

@@ -1,5 +1,5 @@
-#!lua name=konductor_f9c7f4d04e
-local LIBRARY = 'konductor_f9c7f4d04e'
+#!lua name=konductor_3d2e054140
+local LIBRARY = 'konductor_3d2e054140'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -183,6 +183,7 @@ local IS_NUMBER = {['added']=true, ['anonymous']=true, ['at']=true, ['bypass']=t
 ['created']=true, ['cycle']=true, ['deadline']=true, ['done']=true, ['expected']=true, ['failed']=true,
 ['keyttl']=true, ['met']=true, ['opened']=true, ['permits']=true, ['quorum']=true, ['reopened']=true,
 ['since']=true, ['timeout']=true, ['token']=true, ['ttl']=true, ['window']=true}
+local MOST_ROWS = 1500
 local records = {}
 function records.read(first)
 local head, lists = {}, {}
@@ -198,6 +199,11 @@ record[name] = IS_NUMBER[name] and text(whole(i, name, 0)) or value
 end
 end
 return head, lists
+end
+function records.rows(first, name)
+local _, lists = records.read(first)
+local rows = lists[name] or {}
+return {unpack(rows, 1, math.min(#rows, MOST_ROWS))}
 end
 function records.append(list, record)
 for name, value in pairs(record) do
@@ -231,6 +237,41 @@ end
 return values
 end
 lib.records = {FIELDS=FIELDS, records=records}
+end
+do
+local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
+local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
+local legacy = {}
+function legacy.deferred_stop(token)
+return '0' .. token
+end
+function legacy.owed_text(count, is_final)
+return is_final and count or '0' .. count
+end
+function legacy.is_final(owed_text)
+return string.sub(owed_text, 1, 1) ~= '0'
+end
+function legacy.superseded_score()
+return -NOW
+end
+function legacy.read_hold_score(score)
+return math.abs(score), score < 0
+end
+function legacy.is_from_kubernetes(time)
+return time % 1000 == 0
+end
+function legacy.is_uid(id)
+return string.match(id, UID)
+end
+function legacy.work_of(uid, name)
+local index = string.match(uid, UID .. '(/%d+)$')
+return index and string.sub(name, 1, -#index - 1) .. index or name
+end
+function legacy.pool_of(name)
+local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
+return is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''
+end
+lib.legacy = {legacy=legacy}
 end
 do
 local function index_key()
@@ -2094,6 +2135,7 @@ lib.membership = {membership=membership}
 end
 do
 local record = lib.journal.record
+local legacy = lib.legacy.legacy
 local membership = lib.membership.membership
 local holds_key = lib.names.holds_key
 local holds = {}
@@ -2139,13 +2181,14 @@ local lease = holds.lease_of(object, holder)
 if lease then
 holds.let_go(lease, 'its hold was superseded')
 end
-holds.note(object, holder, -NOW)
+holds.note(object, holder, legacy.superseded_score())
 end
 function holds.objection(ask)
 for _, item in ipairs(ask.items) do
 local seen = holds.seen(item.object, ask.holder)
-if seen and math.abs(seen) >= ask.hold and not holds.lease_of(item.object, ask.holder) then
-return seen < 0 and 'superseded' or 'lost', item.object
+local last_held, is_superseded = legacy.read_hold_score(seen or 0)
+if seen and last_held >= ask.hold and not holds.lease_of(item.object, ask.holder) then
+return is_superseded and 'superseded' or 'lost', item.object
 end
 end
 return nil
@@ -2162,6 +2205,7 @@ lib.holds = {holds=holds}
 end
 do
 local set = lib.journal.set
+local legacy = lib.legacy.legacy
 local newest = {}
 do
 function newest.of(object)
@@ -2178,7 +2222,7 @@ set(object, 'latest', text(ask.time) .. ' ' .. ask.work .. ' ' .. stops .. ' ' .
 object.changed = true
 end
 function newest.is_before(time, other)
-return (time % 1000 == 0 and time + 999 or time) < other
+return (legacy.is_from_kubernetes(time) and time + 999 or time) < other
 end
 function newest.supersedes(object, time)
 return object.conflict and object.conflict ~= 'Skip' and (time or 0) > 0
@@ -3445,6 +3489,7 @@ local finish = lib.finish.finish
 local holds = lib.holds.holds
 local USES = lib.keys.USES
 local moment_after = lib.leases.moment_after
+local legacy = lib.legacy.legacy
 local membership = lib.membership.membership
 local object_for = lib.permits.object_for
 local function keep(object, holder, lease, seen)
@@ -3456,7 +3501,8 @@ elseif seen == 0 then
 return 'absent', 0
 end
 holds.note(object, holder, seen)
-return seen < 0 and 'superseded' or 'lost', seen
+local _, is_superseded = legacy.read_hold_score(seen)
+return is_superseded and 'superseded' or 'lost', seen
 end
 operation('permit_hold', FREES, function()
 local holder, action, known = ARGV[1], ARGV[2], whole(3, 'seen', -2 ^ 53)
@@ -3988,6 +4034,7 @@ do
 local leader_of, leave_queues = lib.enqueue.leader_of, lib.enqueue.leave_queues
 local holds = lib.holds.holds
 local record, wake = lib.journal.record, lib.journal.wake
+local legacy = lib.legacy.legacy
 local membership = lib.membership.membership
 local newest = lib.newest.newest
 local in_use = lib.permits.in_use
@@ -3996,7 +4043,6 @@ local memory_key, recall = lib.retries.memory_key, lib.retries.recall
 local conflicts = {}
 do
 local POD_MEMORY = 86400000
-local DEFERRED = '0'
 local function mutexes_of(ask)
 local objects = {}
 for _, item in ipairs(ask.items) do
@@ -4009,7 +4055,9 @@ local time = NOW
 for _, object in ipairs(objects) do
 time = math.max(time, newest.of(object).time + 1)
 end
-time = time % 1000 == 0 and time + 1 or time
+if legacy.is_from_kubernetes(time) then
+time = time + 1
+end
 if ask.work ~= '' then
 time = tonumber(recall(objects[1], 'asked/' .. ask.work) or '') or time
 call('SET', memory_key(objects[1], 'asked/' .. ask.work), text(time), 'PX', POD_MEMORY)
@@ -4062,7 +4110,7 @@ local function stop_holder(object, ask)
 local lease = holding_lease(object)
 if lease and lease.token ~= newest.of(object).stops then
 if object.pause then
-return DEFERRED .. lease.token
+return legacy.deferred_stop(lease.token)
 end
 record(object, 'superseded', lease.holder, lease.token, '', ask.holder)
 if lease.hold then
@@ -4073,7 +4121,7 @@ return lease and lease.token
 end
 local function is_overdue(object)
 local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
-return lease and newest.of(object).stops == DEFERRED .. lease.token
+return lease and newest.of(object).stops == legacy.deferred_stop(lease.token)
 end
 function conflicts.win(ask)
 for _, object in ipairs(mutexes_of(ask)) do
@@ -5392,19 +5440,14 @@ lib.notes = {notes=notes}
 end
 do
 local number = lib.latch.number
+local legacy = lib.legacy.legacy
 local notes = lib.notes.notes
 local participants = {}
 do
-local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
-local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
 function participants.of(id, i)
 local who = {id = id, name = ARGV[i] or '', attempt = ARGV[i + 1] or '', pool = ARGV[i + 2] or ''}
 who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
 return who
-end
-local function work_of(uid, name)
-local index = string.match(uid, UID .. '(/%d+)$')
-return index and string.sub(name, 1, -#index - 1) .. index or name
 end
 local function name_of(object, id, at)
 local name = weigh({call('HGET', object.called, id)})[1]
@@ -5419,13 +5462,12 @@ local from = notes.get(object, 'adopted', 'until') or '(' .. text(number(object,
 local rows = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
 for i = 1, #rows, 2 do
 local id = rows[i]
-local is_uid = string.match(id, UID) and may_go_on()
+local is_uid = legacy.is_uid(id) and may_go_on()
 if is_uid and not (notes.get(object, 'tried', id) or notes.get(object, 'counted', id)) then
 local name = name_of(object, id, tonumber(rows[i + 1]))
-local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
-local pool = is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''
+local pool = legacy.pool_of(name)
 notes.put(object, 'counted', id, pool)
-notes.put(object, 'counted', work_of(id, name), 'adopted')
+notes.put(object, 'counted', legacy.work_of(id, name), 'adopted')
 notes.add(object, 'pool', pool, 1)
 end
 end
@@ -5438,9 +5480,9 @@ if not object.rows_by_work then
 object.rows_by_work = {}
 for _, row in ipairs(members_between(counted, '(' .. text(number(object, 'done')), '+inf', LONGEST_ARGS)) do
 local id = string.match(row, '^%+?(.*)')
-if string.match(id, UID) then
+if legacy.is_uid(id) then
 local pool = notes.get(object, 'counted', id) or ''
-local work = pool ~= '' and pool or work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
+local work = pool ~= '' and pool or legacy.work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
 object.rows_by_work[work] = object.rows_by_work[work] or {}
 table.insert(object.rows_by_work[work], row)
 end
@@ -5497,7 +5539,8 @@ adopt(object, counted)
 if who.pool == '' then
 local at = tonumber(call('ZSCORE', counted, who.id) or '') or 0
 return not (at > number(object, 'done') or notes.get(object, 'counted', who.id)
-or call('ZSCORE', counted, who.uid) or notes.get(object, 'counted', work_of(who.uid, who.name)) == 'adopted'
+or call('ZSCORE', counted, who.uid)
+or notes.get(object, 'counted', legacy.work_of(who.uid, who.name)) == 'adopted'
 or notes.count(object, 'attempt', who.attempt) == 0 and notes.count(object, 'pool', who.id) > 0
 and #rows_of(object, counted, who.id) > 0) -- format 3 has a Job of one pod as a pool if it has no completions
 elseif notes.get(object, 'tried', who.uid) then
@@ -5534,6 +5577,7 @@ end
 lib.participants = {participants=participants}
 end
 do
+local legacy = lib.legacy.legacy
 local notes = lib.notes.notes
 local participants = lib.participants.participants
 local coming = {}
@@ -5543,8 +5587,7 @@ function coming.failure(object, id)
 local noted = notes.get(object, 'failure', id) or ''
 local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
 return at and {
-at = tonumber(at), lost = tonumber(lost), is_final = string.sub(lost, 1, 1) ~= '0', sentence = sentence,
-json = json,
+at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
 }
 end
 function coming.list(object, counted, limit)
@@ -5698,18 +5741,20 @@ local record = lib.journal.record
 local MAKES, USES = lib.keys.MAKES, lib.keys.USES
 local change, finish, number, tell_progress = lib.latch.change, lib.latch.finish, lib.latch.number,
 lib.latch.tell_progress
+local legacy = lib.legacy.legacy
 local notes = lib.notes.notes
 local participants = lib.participants.participants
+local records = lib.records.records
 local RECORDED = 50 -- failures of one report that the history gets
 local function read_arguments()
-local list, has_failure = {}, false
-for i = 3, math.min(#ARGV, LONGEST_ARGS), 3 do
-local at, lost, rest = string.match(ARGV[i + 2] or '', '^(%d+) (%d+) (.*)')
-list[#list + 1] = {
-id = ARGV[i], name = ARGV[i + 1] or '', at = tonumber(at or ''), lost = lost, rest = rest,
-is_gone = ARGV[i + 2] == '-',
-}
-has_failure = has_failure or at
+local list, has_failure = records.rows(3, 'participants'), false
+for _, row in ipairs(list) do
+row.name = row.name or ''
+if row.at then
+has_failure = true
+row.at, row.lost = tonumber(row.at), legacy.owed_text(row.owed, row.final == '1')
+row.rest = row.sentence .. '\n' .. row.json
+end
 end
 return list, has_failure
 end
@@ -5724,7 +5769,7 @@ local at = is_same and known.at or math.min(NOW, each.at + 999)
 notes.put(object, 'failure', each.id, text(at) .. ' ' .. each.lost .. ' ' .. each.rest)
 object.changed = true
 if not is_same and rank <= RECORDED then
-record(object, 'participant-failed', each.id, '', '', string.match(each.rest, '^[^\n]*'), each.name)
+record(object, 'participant-failed', each.id, '', '', each.sentence, each.name)
 end
 end
 end
@@ -5733,7 +5778,7 @@ local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\n'
 for _, each in ipairs(list) do
 given[each.id] = true
 if each.at and each.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
-each.at, each.is_gone = nil, true
+each.at, each.gone = nil, true
 end
 end
 for _, each in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
@@ -5747,7 +5792,7 @@ if not is_paid and not participants.has(object, counted, each.id) then
 if given[each.id] then
 note_failure(object, each, rank)
 end
-if not each.is_gone then
+if not each.gone then
 call('ZADD', object.coming, (each.at or each.failure) and rank - #list or 1, each.id .. '\n' .. each.name)
 end
 end

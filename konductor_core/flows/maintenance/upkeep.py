@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.flows.opening import barriers, waitgroups
 from konductor_core.flows.opening.latches import waiter_name
+from konductor_core.flows.protocol.records import to_words
 from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.flows.protocol.unreadable import reads
-from konductor_core.models.storing import compact
+from konductor_core.models.storing import Record, compact
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -287,6 +288,17 @@ class Expected(NamedTuple):
         """True if it is listed, and has not failed."""
         return self.is_listed and self.failure is None
 
+    def record(self, namespace: str) -> Record:
+        """Return the fields that `latch_expect` takes."""
+        record: Record = {"id": self.id, "name": self.name}
+        if self.failure:
+            record.update(at=max(0, self.failure.at_ms), owed=self.owes, final=int(self.is_final))
+            record["sentence"] = " ".join(self.failure.sentence(namespace).split())
+            record["json"] = compact(asdict(self.failure))
+        elif not self.is_listed:
+            record["gone"] = 1
+        return record
+
 
 def report(keys: ObjectKeys, expected: Iterable[Expected], unlisted: int = 0, epoch: str = "") -> Flow[int | None]:
     """Note who is at work and who has failed; `unlisted` more are at work. A failure creates a missing key.
@@ -294,15 +306,9 @@ def report(keys: ObjectKeys, expected: Iterable[Expected], unlisted: int = 0, ep
     Return the arrivals without which the object cannot open, or None if it does not exist or has another `epoch`.
     """
     rows = sorted(expected, key=lambda each: (each.failure is None, not each.is_listed))
-    args: list[str | int] = [epoch, unlisted + sum(each.is_at_work for each in rows[EXPECTED:])]
-    for each in rows[:EXPECTED]:
-        state = "" if each.is_listed else "-"
-        if failure := each.failure:
-            sentence = " ".join(failure.sentence(keys.namespace).split())
-            owes = each.owes if each.is_final else f"0{each.owes}"
-            state = f"{max(0, failure.at_ms)} {owes} {sentence}\n{compact(asdict(failure))}"
-        args += (each.id, each.name, state)
-    answer = yield Call(EXPECT, keys.meta, tuple(args))
+    unlisted += sum(row.is_at_work for row in rows[EXPECTED:])
+    participants = [row.record(keys.namespace) for row in rows[:EXPECTED]]
+    answer = yield Call(EXPECT, keys.meta, (epoch, unlisted, *to_words({}, participants=participants)))
     return int(answer.reply[2]) if answer.reply[0] == Code.UPDATED else None
 
 

@@ -1,0 +1,56 @@
+-- Facts that the stored formats have only inside a number or a name. Earlier releases read and write them so, and
+-- docs/redis.md lists them. Add none: a new fact gets a field. values/legacy.py has those that Python reads.
+
+--@export legacy
+
+local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
+local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
+
+local legacy = {}
+
+-- Returns what `latest` has for a lease that is to stop after a pause: its token with a leading zero.
+function legacy.deferred_stop(token)
+  return '0' .. token
+end
+
+-- Returns the arrivals that a failed participant owes, as its note has them. A leading zero says that the failure may
+-- be repaired, and fails no latch.
+function legacy.owed_text(count, is_final)
+  return is_final and count or '0' .. count
+end
+
+function legacy.is_final(owed_text)
+  return string.sub(owed_text, 1, 1) ~= '0'
+end
+
+-- Returns the score in the list of holds for one that is superseded now.
+function legacy.superseded_score()
+  return -NOW
+end
+
+-- Returns when a hold with this score was last held, and whether it is superseded.
+function legacy.read_hold_score(score)
+  return math.abs(score), score < 0
+end
+
+-- True if the time of a request is that of a Job. Kubernetes has only seconds, and other requests avoid whole ones.
+function legacy.is_from_kubernetes(time)
+  return time % 1000 == 0
+end
+
+-- True if an arrival is counted under a uid, as in formats 1 and 2.
+function legacy.is_uid(id)
+  return string.match(id, UID)
+end
+
+-- Returns the work of such an arrival: '<uid>/2', 'extract-2' -> 'extract/2'.
+function legacy.work_of(uid, name)
+  local index = string.match(uid, UID .. '(/%d+)$')
+  return index and string.sub(name, 1, -#index - 1) .. index or name
+end
+
+-- Returns the Job that the name of such an arrival shows, or ''.
+function legacy.pool_of(name)
+  local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
+  return is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''
+end
