@@ -1,7 +1,7 @@
 -- Counts a distinct arrival, and opens the barrier if it was the last one needed. With `pod`, the arrival stands
 -- while that pod does. The work of a pod that has `ended` also counts at a failed barrier, for its reopening.
 -- KEY: object
--- ARGV: request arrival name attempt pool pod ended
+-- ARGV: request arrival (name|attempt|pool|pod|ended value)*
 -- REPLY: code next_change_ms epoch cycle arrived expected target phase reason
 -- GUARANTEE: an id counts once a cycle; a retry answers as the first call did; an acknowledged arrival stays.
 
@@ -16,16 +16,16 @@
 
 -- With `ended` 'rename', gives an arrival under a uid the id of its work. Earlier releases compare only that.
 local function rename(object, who)
-  local at = ARGV[7] == 'rename' and call('ZSCORE', object.arrivals, who.uid)
+  local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
   if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
     call('ZREM', object.arrivals, who.uid)
     note_name(object, who.id, who.name)
   end
 end
 
-local function count_arrival(object, who, pod)
+local function count_arrival(object, who)
   -- A pod that has ended counts in one cycle. If an earlier release has counted it in this one, its work is noted.
-  local counted_in = (ARGV[7] or '') ~= '' and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
+  local counted_in = who.ended and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
   if counted_in and (counted_in ~= number(object, 'cycle') or notes.get(object, 'tried', who.uid)) then
     return ALREADY
   end
@@ -37,8 +37,8 @@ local function count_arrival(object, who, pod)
   if who.attempt ~= '' then
     call('ZADD', object.cycles, object.state.cycle, who.uid) -- there the controller of any release looks for a pod
   end
-  if pod ~= '' then
-    notes.put(object, 'present', who.id, pod)
+  if who.pod then
+    notes.put(object, 'present', who.id, who.pod)
   end
   if not is_new then
     rename(object, who)
@@ -50,10 +50,10 @@ local function count_arrival(object, who, pod)
 end
 
 -- Counts the arrival and returns the reply without its last item, the reason.
-local function arrive(object, request, id)
+local function arrive(object, request, who)
   local cycle = object.state.cycle
-  local is_refused = object.state.phase == 'Failed' and (ARGV[7] or '') == ''
-  local code = is_refused and FAILED or count_arrival(object, participants.of(id, 3), ARGV[6] or '')
+  local is_refused = object.state.phase == 'Failed' and not who.ended
+  local code = is_refused and FAILED or count_arrival(object, who)
   local count, expected, needed = arrived(object), number(object, 'expected'), target(object)
   local next_change = until_moment(deadline(object))
   if code == ARRIVED then
@@ -69,14 +69,14 @@ local function arrive(object, request, id)
 end
 
 operation('barrier_arrive', GROWS, function()
-  local request, id = ARGV[1], ARGV[2]
+  local request, who = ARGV[1], participants.of(ARGV[2], 3)
   local object = latch_for(MAKES, BARRIER)
   advance(object)
   if not object.epoch then
     return {ABSENT, -1, '', '0', 0, 0, 0, '', ''}
   end
   local before = answered(object, request)
-  local reply = before or arrive(object, request, id)
+  local reply = before or arrive(object, request, who)
   finish(object)
   reply[#reply + 1] = before and '' or object.state.reason or ''
   return reply

@@ -1,7 +1,7 @@
 -- Takes back the arrival of one that came to meet the others, and has left: a caller that gave up before the barrier
 -- opened, or with `pod` a worker of a gang. Without that worker, an open barrier waits again.
 -- KEY: object
--- ARGV: arrival name attempt pool pod request
+-- ARGV: arrival (name|attempt|pool|pod|request value)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: the arrival of a pod that has replaced this one stays; a retry changes nothing; the arrival of
 -- `request` does not count if it is still on its way.
@@ -34,19 +34,19 @@ local function withdraw(object, who)
 end
 
 operation('barrier_withdraw', FREES, function()
-  local who, pod = participants.of(ARGV[1], 2), ARGV[5] or ''
+  local who = participants.of(ARGV[1], 2)
   local object = latch_for(USES, BARRIER)
   if not object.epoch then
     return {ABSENT, -1}
   end
   advance(object)
-  local is_present = notes.get(object, 'present', who.id) == pod
-    or pod == '' and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
+  local is_present = who.pod and notes.get(object, 'present', who.id) == who.pod
+    or not who.pod and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
   if is_present then
     withdraw(object, who)
   end
-  if (ARGV[6] or '') ~= '' then
-    try('SET', memory_key(object, ARGV[6]), ABSENT .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
+  if who.request then
+    try('SET', memory_key(object, who.request), ABSENT .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
   end
   finish(object)
   return {is_present and LEFT or UNCHANGED, until_moment(deadline(object))}

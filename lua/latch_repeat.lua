@@ -1,6 +1,7 @@
--- Takes back the arrivals of work that a new attempt does again. `created` is in whole seconds, as Kubernetes has it.
+-- Takes back the arrivals of work that a new attempt does again. Each has the `id` of the work, the `attempt`, and
+-- when that was `created`: in whole seconds, as Kubernetes has it.
 -- KEY: object
--- ARGV: (work attempt created)*
+-- ARGV: (+ repeats (field value)*)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: what has opened stays open; the attempt's own arrival stays, as does any made since its creation.
 
@@ -9,11 +10,12 @@
 --@import keys: USES
 --@import latch: finish, tell_progress
 --@import participants: participants
+--@import records: records
 
 operation('latch_repeat', FREES, function()
-  local repeats = {}
-  for i = 1, math.min(#ARGV, LONGEST_ARGS), 3 do
-    repeats[#repeats + 1] = {id = ARGV[i], attempt = ARGV[i + 1] or '', before = whole(i + 2, 'created', 0) + 1000}
+  local repeats = records.rows(1, 'repeats')
+  for _, who in ipairs(repeats) do
+    who.attempt, who.before = who.attempt or '', tonumber(who.created) + 1000
   end
   local object, kind = failing.latch(USES)
   if not object.epoch then

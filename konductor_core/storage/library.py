@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_3d2e054140"
+NAME: Final = "konductor_ee5bf48de7"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

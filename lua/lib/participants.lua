@@ -5,15 +5,17 @@
 --@import latch: number
 --@import legacy: legacy
 --@import notes: notes
+--@import records: records
 --@export participants
 
 local participants = {}
 
 do
-  -- Returns the participant of a call: its id, and name, attempt and pool from ARGV[i] on. Formats 1 and 2 count it
-  -- under its `uid`.
-  function participants.of(id, i)
-    local who = {id = id, name = ARGV[i] or '', attempt = ARGV[i + 1] or '', pool = ARGV[i + 2] or ''}
+  -- Returns the participant of a call: its id, and the fields from ARGV[first] on. Formats 1 and 2 count it under its
+  -- `uid`.
+  function participants.of(id, first)
+    local who = records.read(first)
+    who.id, who.name, who.attempt, who.pool = id, who.name or '', who.attempt or '', who.pool or ''
     who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
     return who
   end

@@ -1,5 +1,5 @@
-#!lua name=konductor_3d2e054140
-local LIBRARY = 'konductor_3d2e054140'
+#!lua name=konductor_ee5bf48de7
+local LIBRARY = 'konductor_ee5bf48de7'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -5442,10 +5442,12 @@ do
 local number = lib.latch.number
 local legacy = lib.legacy.legacy
 local notes = lib.notes.notes
+local records = lib.records.records
 local participants = {}
 do
-function participants.of(id, i)
-local who = {id = id, name = ARGV[i] or '', attempt = ARGV[i + 1] or '', pool = ARGV[i + 2] or ''}
+function participants.of(id, first)
+local who = records.read(first)
+who.id, who.name, who.attempt, who.pool = id, who.name or '', who.attempt or '', who.pool or ''
 who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
 return who
 end
@@ -5845,10 +5847,11 @@ local record = lib.journal.record
 local USES = lib.keys.USES
 local finish, tell_progress = lib.latch.finish, lib.latch.tell_progress
 local participants = lib.participants.participants
+local records = lib.records.records
 operation('latch_repeat', FREES, function()
-local repeats = {}
-for i = 1, math.min(#ARGV, LONGEST_ARGS), 3 do
-repeats[#repeats + 1] = {id = ARGV[i], attempt = ARGV[i + 1] or '', before = whole(i + 2, 'created', 0) + 1000}
+local repeats = records.rows(1, 'repeats')
+for _, who in ipairs(repeats) do
+who.attempt, who.before = who.attempt or '', tonumber(who.created) + 1000
 end
 local object, kind = failing.latch(USES)
 if not object.epoch then
@@ -6075,14 +6078,14 @@ local notes = lib.notes.notes
 local participants = lib.participants.participants
 local remember = lib.retries.remember
 local function rename(object, who)
-local at = ARGV[7] == 'rename' and call('ZSCORE', object.arrivals, who.uid)
+local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
 if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
 call('ZREM', object.arrivals, who.uid)
 note_name(object, who.id, who.name)
 end
 end
-local function count_arrival(object, who, pod)
-local counted_in = (ARGV[7] or '') ~= '' and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
+local function count_arrival(object, who)
+local counted_in = who.ended and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
 if counted_in and (counted_in ~= number(object, 'cycle') or notes.get(object, 'tried', who.uid)) then
 return 'already'
 end
@@ -6094,8 +6097,8 @@ participants.note(object, who, is_new)
 if who.attempt ~= '' then
 call('ZADD', object.cycles, object.state.cycle, who.uid) -- there the controller of any release looks for a pod
 end
-if pod ~= '' then
-notes.put(object, 'present', who.id, pod)
+if who.pod then
+notes.put(object, 'present', who.id, who.pod)
 end
 if not is_new then
 rename(object, who)
@@ -6105,10 +6108,10 @@ end
 add_arrival(object, participants.unused(object.arrivals, who.id), coming.name(object, who.id, who.name))
 return 'arrived'
 end
-local function arrive(object, request, id)
+local function arrive(object, request, who)
 local cycle = object.state.cycle
-local is_refused = object.state.phase == 'Failed' and (ARGV[7] or '') == ''
-local code = is_refused and 'failed' or count_arrival(object, participants.of(id, 3), ARGV[6] or '')
+local is_refused = object.state.phase == 'Failed' and not who.ended
+local code = is_refused and 'failed' or count_arrival(object, who)
 local count, expected, needed = arrived(object), number(object, 'expected'), target(object)
 local next_change = until_moment(deadline(object))
 if code == 'arrived' then
@@ -6123,14 +6126,14 @@ end
 return reply
 end
 operation('barrier_arrive', GROWS, function()
-local request, id = ARGV[1], ARGV[2]
+local request, who = ARGV[1], participants.of(ARGV[2], 3)
 local object = latch_for(MAKES, BARRIER)
 advance(object)
 if not object.epoch then
 return {'absent', -1, '', '0', 0, 0, 0, '', ''}
 end
 local before = answered(object, request)
-local reply = before or arrive(object, request, id)
+local reply = before or arrive(object, request, who)
 finish(object)
 reply[#reply + 1] = before and '' or object.state.reason or ''
 return reply
@@ -6229,19 +6232,19 @@ end
 tell_progress(object, progress(object))
 end
 operation('barrier_withdraw', FREES, function()
-local who, pod = participants.of(ARGV[1], 2), ARGV[5] or ''
+local who = participants.of(ARGV[1], 2)
 local object = latch_for(USES, BARRIER)
 if not object.epoch then
 return {'absent', -1}
 end
 advance(object)
-local is_present = notes.get(object, 'present', who.id) == pod
-or pod == '' and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
+local is_present = who.pod and notes.get(object, 'present', who.id) == who.pod
+or not who.pod and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
 if is_present then
 withdraw(object, who)
 end
-if (ARGV[6] or '') ~= '' then
-try('SET', memory_key(object, ARGV[6]), 'absent' .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
+if who.request then
+try('SET', memory_key(object, who.request), 'absent' .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
 end
 finish(object)
 return {is_present and 'left' or 'unchanged', until_moment(deadline(object))}

@@ -266,8 +266,9 @@ class Repeat(NamedTuple):
 
 def withdraw_repeated(keys: ObjectKeys, repeats: Sequence[Repeat]) -> Flow[None]:
     """Take back the arrivals that earlier attempts at this work have made, unless the object has opened."""
-    for at in range(0, len(repeats), EXPECTED):
-        yield Call(REPEAT, keys.meta, tuple(part for repeat in repeats[at : at + EXPECTED] for part in repeat))
+    rows: list[Record] = [{"id": work, "attempt": attempt, "created": created} for work, attempt, created in repeats]
+    for at in range(0, len(rows), EXPECTED):
+        yield Call(REPEAT, keys.meta, to_words({}, repeats=rows[at : at + EXPECTED]))
 
 
 class Expected(NamedTuple):

@@ -5,7 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple
 
 from konductor_core.errors import BarrierFailed, WaitTimeout
-from konductor_core.flows.opening.latches import Wait, call_when_created, check_replicas, reopening, since
+from konductor_core.flows.opening.latches import (
+    Wait,
+    about_participant,
+    call_when_created,
+    check_replicas,
+    reopening,
+    since,
+)
 from konductor_core.flows.protocol.steps import REPORTED, Call, Command, Flow, Undo
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage.functions import FUNCTIONS
@@ -101,7 +108,9 @@ def arrive(
     Calls with the same `request` count once and get the same answer. Raises `NotFound` after that time,
     `BarrierFailed`, `Unavailable` (also if too few replicas acknowledged it).
     """
-    call = Call(ARRIVE, keys.meta, (request or new_request_id(), *Participant.of(arrival, name), pod, ended), REPORTED)
+    participant = Participant.of(arrival, name)
+    about = about_participant(participant, pod=pod, ended=ended)
+    call = Call(ARRIVE, keys.meta, (request or new_request_id(), participant.id, *about), REPORTED)
     answer = yield from call_when_created(keys, call, exist_ms)
     code, _, epoch, cycle, arrived, expected, _, phase, reason = answer.reply
     if code == Code.FAILED:
@@ -141,8 +150,8 @@ def arrive_and_wait(
             return None
         if on_leave and arrived:
             on_leave(arrived)
-        unanswered = request if arrived is None else ""
-        return Call(WITHDRAW, keys.meta, (*participant, "", unanswered), seconds=CLEANUP_TIMEOUT)
+        about = about_participant(participant, request=request if arrived is None else "")
+        return Call(WITHDRAW, keys.meta, (participant.id, *about), seconds=CLEANUP_TIMEOUT)
 
     if on_leave:
         yield Undo(withdrawal)
@@ -165,7 +174,7 @@ def arrive_again(keys: ObjectKeys, participant: Participant, earlier: Arrived) -
 
 def withdraw(keys: ObjectKeys, participant: Participant, pod: str = "") -> Flow[bool]:
     """Take back an arrival; return whether there was one. An open barrier keeps it, unless a gang's `pod` made it."""
-    answer = yield Call(WITHDRAW, keys.meta, (*participant, pod))
+    answer = yield Call(WITHDRAW, keys.meta, (participant.id, *about_participant(participant, pod=pod)))
     return bool(answer.reply[0] == Code.LEFT)
 
 

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, NamedTuple, Typ
 
 from konductor_core.errors import Failed, KeyNeeded, Replaced, Unavailable
 from konductor_core.flows.protocol.objects import absent
-from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Call, Clock, Flow, Listen, Subscribe, Undo
+from konductor_core.flows.protocol.records import to_words
+from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Call, Clock, Flow, Listen, Subscribe, Undo, Words
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT, WaitDeadline
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -23,7 +24,19 @@ from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
     from konductor_core.storage.keys import ObjectKeys
-__all__ = ["NO_POD", "LatchState", "Wait", "call_when_created", "check_replicas", "reopening", "since", "waiter_name"]
+    from konductor_core.values.participants import Participant
+
+__all__ = [
+    "NO_POD",
+    "LatchState",
+    "Wait",
+    "about_participant",
+    "call_when_created",
+    "check_replicas",
+    "reopening",
+    "since",
+    "waiter_name",
+]
 
 LEAVE: Final = FUNCTIONS["latch_leave"]
 
@@ -38,6 +51,11 @@ NO_POD: Final = "-"
 def waiter_name(holder: str, place: str) -> str:
     """Return the name under which Redis stores a waiter of a latch: `<place or -> <holder>`."""
     return f"{NO_POD if not place or ' ' in place else place} {holder}"
+
+
+def about_participant(participant: Participant, **more: str) -> Words:
+    """Return the named arguments that follow the ID of a participant. Each takes time, so empty ones are left out."""
+    return to_words({name: value for name, value in (participant._asdict() | more).items() if value and name != "id"})
 
 
 class LatchState(NamedTuple):

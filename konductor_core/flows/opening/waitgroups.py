@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
 
 from konductor_core.errors import BelowZero, WaitGroupFailed
-from konductor_core.flows.opening.latches import Wait, call_when_created, check_replicas, since
+from konductor_core.flows.opening.latches import Wait, about_participant, call_when_created, check_replicas, since
 from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
@@ -80,6 +80,11 @@ class _Wait(Wait[Finished]):
         return Finished(state.current, state.target, state.cycle, state.epoch, state.open_ms)
 
 
+def _call(function: str, keys: ObjectKeys, member: Participant, count: int, request: str) -> Call:
+    arguments = (request or new_request_id(), member.id, count, *about_participant(member))
+    return Call(function, keys.meta, arguments, REPORTED)
+
+
 def add(
     keys: ObjectKeys,
     member: str | Participant,
@@ -93,8 +98,7 @@ def add(
 
     Calls with the same `request` count once and get the same answer. Raises `NotFound`, `Unavailable`.
     """
-    member, *more = Participant.of(member, name)
-    call = Call(ADD, keys.meta, (request or new_request_id(), member, count, *more), REPORTED)
+    call = _call(ADD, keys, Participant.of(member, name), count, request)
     answer = yield from call_when_created(keys, call, exist_ms)
     check_replicas(answer, f"what was added to {keys.id}", "add again under the same name")
     return _counted(answer.reply)
@@ -110,12 +114,11 @@ def done(
     request: str = "",
 ) -> Flow[Counted]:
     """Mark a member as done, or `count` without a name. Raises `BelowZero`, and the errors of `add`."""
-    member, *more = Participant.of(member, name)
-    call = Call(DONE, keys.meta, (request or new_request_id(), member, count, *more), REPORTED)
+    call = _call(DONE, keys, Participant.of(member, name), count, request)
     answer = yield from call_when_created(keys, call, exist_ms)
     reply = answer.reply
     if reply[0] == Code.BELOW:
-        counter, anonymous = int(reply[4]), int(reply[5])
+        member, counter, anonymous = Participant.of(member).id, int(reply[4]), int(reply[5])
         what = f"{member} is no member of {keys.id}" if member else f"{keys.id} has {anonymous} members without a name"
         raise BelowZero(
             f"{what}, so {count if not member else 'it'} cannot be taken off ({counter} in all are not done)",
