@@ -69,6 +69,9 @@ end
 -- Sets the deadline of the current cycle. It counts from the start of the epoch, for a cyclic barrier from the first
 -- arrival, or from a later reopening. The default `timeout` is that of the spec.
 local function set_deadline(object, timeout)
+  if object.state.phase == 'Failed' then
+    return -- the deadline shows whether it has failed by its timeout
+  end
   timeout = timeout or number(object, 'timeout')
   local start = number(object, 'created')
   if is_cyclic(object) then

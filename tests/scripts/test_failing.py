@@ -138,3 +138,17 @@ def test_a_failure_of_an_earlier_round_fails_no_later_one(bench):
     come("second")
     group.add()
     assert (report(bench.k, "waitgroup/x", failed()), group.status().phase) == (0, "Waiting")
+
+
+@pytest.mark.parametrize("cyclic", [False, True])
+@pytest.mark.parametrize("cause", ["Timeout", "Aborted"])
+def test_the_cause_of_a_failure_does_not_depend_on_the_words_of_its_reason(bench, cause, cyclic):
+    barrier = bench.barrier(2, timeout="10s", cyclic=cyclic)
+    barrier.arrive("a")
+    if cause == "Timeout":
+        bench.clock.advance(11_000)
+    else:
+        barrier.fail("timeout with the source database")
+    assert bench.fcall("barrier_withdraw", bench.keys("b", Kind.BARRIER).meta, "a")[0] == "left"
+    conditions = project(barrier.status(), {}, 1)["conditions"]
+    assert [condition["reason"] for condition in conditions if condition["type"] == "Failed"] == [cause]

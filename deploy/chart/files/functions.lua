@@ -1,5 +1,5 @@
-#!lua name=konductor_ee5bf48de7
-local LIBRARY = 'konductor_ee5bf48de7'
+#!lua name=konductor_253296bb26
+local LIBRARY = 'konductor_253296bb26'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -5968,6 +5968,9 @@ open(object)
 end
 end
 local function set_deadline(object, timeout)
+if object.state.phase == 'Failed' then
+return -- the deadline shows whether it has failed by its timeout
+end
 timeout = timeout or number(object, 'timeout')
 local start = number(object, 'created')
 if is_cyclic(object) then

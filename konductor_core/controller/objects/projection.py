@@ -226,7 +226,8 @@ def _barrier_conditions(status: BarrierStatus) -> list[_Condition]:
     if status.last_opened_cycle:
         count = f"Cycle {status.last_opened_cycle} has opened."
     failed = status.phase == "Failed"
-    cause = "Timeout" if (status.reason or "").startswith("timeout with ") else "Aborted"
+    # A timeout records the deadline as the time of the failure. Any other failure comes before it.
+    cause = "Timeout" if status.failed_ms == status.deadline_ms else "Aborted"
     return [
         _Condition("Open", holds=opened, reason="Complete" if opened else "Incomplete", message=count),
         _Condition(
