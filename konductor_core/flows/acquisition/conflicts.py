@@ -35,20 +35,20 @@ class Newest(NamedTuple):
         return cls(int(time), *rest) if len(rest) == 3 and time.isdecimal() and len(time) < 15 else cls()
 
 
-def await_winner(hold: LeaseState) -> Flow[str]:
+def await_winner(lease: LeaseState) -> Flow[str]:
     """Return the holder that has asked a lease to stop. Return an empty text when told to stop, or after its end."""
     pause = 0.0
-    while not (yield Sleep(pause)) and not hold.reason and not hold.has_expired((yield Clock())):
+    while not (yield Sleep(pause)) and not lease.reason and not lease.has_expired((yield Clock())):
         try:
-            on_conflict, latest = yield Command(("HMGET", hold.keys.meta, "conflict", "latest"))
+            on_conflict, latest = yield Command(("HMGET", lease.keys.meta, "conflict", "latest"))
         except KonductorError as error:
             if not (isinstance(error, Unavailable) and error.passing):
                 break
             pause = LOOK
             continue
         newest = Newest.parse(latest)
-        if on_conflict == "Replace" and newest.stops == str(hold.token):
+        if on_conflict == "Replace" and newest.stops == str(lease.token):
             return newest.holder
-        hold.may_be_replaced |= on_conflict == "Replace"
-        pause = LOOK if hold.may_be_replaced else HEARTBEAT / 1000
+        lease.may_be_replaced |= on_conflict == "Replace"
+        pause = LOOK if lease.may_be_replaced else HEARTBEAT / 1000
     return ""

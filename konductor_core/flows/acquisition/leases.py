@@ -48,28 +48,28 @@ GRACE: Final = 0.25
 """A watchdog that is `STALL` seconds late gives an unanswered renewal `GRACE` seconds. Its reply may only be unread."""
 
 
-def prolong(hold: LeaseState, ttl_ms: int | None = None) -> Flow[None]:
-    """Renew a hold in place. A TTL replaces its own. Raises what `renew` raises.
+def prolong(lease: LeaseState, ttl_ms: int | None = None) -> Flow[None]:
+    """Renew a lease in place. A TTL replaces its own. Raises what `renew` raises.
 
     A call that times out may still reach Redis. So the earlier of the two deadlines counts until the reply is here.
     """
     now = yield Clock()
     if ttl_ms is not None:
-        hold.ttl_ms = ttl_ms
-        hold.deadline = min(hold.deadline, reliable_until(now, ttl_ms) if ttl_ms else math.inf)
-    if sent := hold.take_confirmation():
+        lease.ttl_ms = ttl_ms
+        lease.deadline = min(lease.deadline, reliable_until(now, ttl_ms) if ttl_ms else math.inf)
+    if sent := lease.take_confirmation():
         with suppress(Unavailable):
             yield Receive(sent, SHORTEST_TRY)  # read later, it would replace the deadline of this renewal
-    seconds = max(SHORTEST_TRY, hold.deadline - now) if now < hold.deadline else math.inf
-    renewed = yield from _renewal(hold, now, seconds)
-    hold.deadline, hold.ttl_ms = renewed.deadline, renewed.ttl_ms
+    seconds = max(SHORTEST_TRY, lease.deadline - now) if now < lease.deadline else math.inf
+    renewed = yield from _renewal(lease, now, seconds)
+    lease.deadline, lease.ttl_ms = renewed.deadline, renewed.ttl_ms
 
 
-def _renewal(hold: LeaseState, now: float, seconds: float, sent: object = None) -> Flow[LeaseState]:
-    if not sent and now < hold.deadline:
-        hold.pending_until = reliable_until(now, hold.ttl_ms)
-    renewed = yield from renew(hold.keys, hold.holder, hold.token, hold.ttl_ms, seconds, sent, member=hold.member)
-    hold.is_claim, hold.pending_until, hold.failure = False, -math.inf, ""
+def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None) -> Flow[LeaseState]:
+    if not sent and now < lease.deadline:
+        lease.pending_until = reliable_until(now, lease.ttl_ms)
+    renewed = yield from renew(lease.keys, lease.holder, lease.token, lease.ttl_ms, seconds, sent, member=lease.member)
+    lease.is_claim, lease.pending_until, lease.failure = False, -math.inf, ""
     return renewed
 
 
@@ -78,54 +78,54 @@ def _try_timeout(ttl_ms: int) -> float:
     return max(SHORTEST_TRY, min(ttl_ms / 3000 if ttl_ms else math.inf, LONGEST_TRY))
 
 
-def first_renewal(hold: LeaseState) -> float:
+def first_renewal(lease: LeaseState) -> float:
     """Return when the first renewal of a lease is due, by the boot clock."""
-    if hold.confirmation:
-        return hold.deadline - CLAIM_WINDOW / 1000 + SHORTEST_TRY  # to read its reply
-    return hold.deadline - hold.ttl_ms / 1500
+    if lease.confirmation:
+        return lease.deadline - CLAIM_WINDOW / 1000 + SHORTEST_TRY  # to read its reply
+    return lease.deadline - lease.ttl_ms / 1500
 
 
-def keep_renewed(hold: LeaseState, *, at_once: bool = False, once: bool = False) -> Flow[str]:
+def keep_renewed(lease: LeaseState, *, at_once: bool = False, once: bool = False) -> Flow[str]:
     """Renew at a third of the TTL. Return an empty text when told to stop, or the reason why the lease was lost.
 
     With `at_once` the first renewal is now, for a lease that another process acquired. With `once` it only confirms a
     claim. While Redis is unavailable, or has lost the object, renewals are repeated; a `Watchdog` ends that.
     """
-    sent = hold.take_confirmation()
+    sent = lease.take_confirmation()
     if once and not sent:
         return ""  # it is being released
     now = yield Clock()
-    pause = 0.0 if at_once else _until_renewal(hold, now)
+    pause = 0.0 if at_once else _until_renewal(lease, now)
     while sent or not (yield Sleep(pause)):
         now = yield Clock()
-        if not sent and hold.has_expired(now):
-            return expiry_reason(hold)
+        if not sent and lease.has_expired(now):
+            return expiry_reason(lease)
         try:
-            renewed = yield from _renewal(hold, now, SHORTEST_TRY if sent else _try_timeout(hold.ttl_ms), sent)
+            renewed = yield from _renewal(lease, now, SHORTEST_TRY if sent else _try_timeout(lease.ttl_ms), sent)
         except LeaseLost:
             return ENDED
         except KonductorError as error:
-            pause = RETRY if hold.failure else 0.0  # at once for the first time: a connection may have died silently
-            hold.failure = error.message
+            pause = RETRY if lease.failure else 0.0  # at once for the first time: a connection may have died silently
+            lease.failure = error.message
         else:
-            if not hold.reason:
-                hold.deadline = renewed.deadline
+            if not lease.reason:
+                lease.deadline = renewed.deadline
             if once:
                 break
-            pause = _until_renewal(hold, (yield Clock()))
+            pause = _until_renewal(lease, (yield Clock()))
         sent = None
     return ""
 
 
-def _until_renewal(hold: LeaseState, now: float) -> float:
-    return max(0.0, hold.deadline - now - hold.ttl_ms / 1500)
+def _until_renewal(lease: LeaseState, now: float) -> float:
+    return max(0.0, lease.deadline - now - lease.ttl_ms / 1500)
 
 
-def expiry_reason(hold: LeaseState, early: float = 0.0) -> str:
+def expiry_reason(lease: LeaseState, early: float = 0.0) -> str:
     """Return why a lease counts as lost at its deadline, or `early` before that."""
     reason = "it could not be renewed in time" if early else "its TTL passed before it could be renewed"
-    reason = "it could not be confirmed in time" if hold.is_claim else reason
-    return f"{reason}: {hold.failure}" if hold.failure else reason
+    reason = "it could not be confirmed in time" if lease.is_claim else reason
+    return f"{reason}: {lease.failure}" if lease.failure else reason
 
 
 class Watchdog:
@@ -134,22 +134,22 @@ class Watchdog:
     The lease counts as lost when the fraction `early` of its TTL is left.
     """
 
-    __slots__ = ("_due", "_early", "_grace_until", "_hold")
+    __slots__ = ("_due", "_early", "_grace_until", "_lease")
 
-    def __init__(self, hold: LeaseState, early: float = 0.0) -> None:
-        self._hold, self._early = hold, early
+    def __init__(self, lease: LeaseState, early: float = 0.0) -> None:
+        self._lease, self._early = lease, early
         self._due, self._grace_until = math.inf, -math.inf
 
     def check(self, now: float) -> float | None:
         """Return the moment of the next check, or None if the lease is lost."""
-        hold = self._hold
-        if now - self._due > STALL and now < hold.pending_until:
+        lease = self._lease
+        if now - self._due > STALL and now < lease.pending_until:
             self._grace_until = now + GRACE
-        if hold.deadline - now > LOOK + MARGIN and not self._early:  # the usual case
+        if lease.deadline - now > LOOK + MARGIN and not self._early:  # the usual case
             self._due = now + LOOK
             return self._due
-        spare = max(hold.ttl_ms / 1000 * self._early, min(hold.ttl_ms / 50_000, MARGIN))
-        end = max(hold.deadline - spare, self._grace_until)
+        spare = max(lease.ttl_ms / 1000 * self._early, min(lease.ttl_ms / 50_000, MARGIN))
+        end = max(lease.deadline - spare, self._grace_until)
         self._due = min(end, now + LOOK)
         return self._due if now < end else None
 

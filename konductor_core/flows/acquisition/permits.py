@@ -109,7 +109,7 @@ class LeaseState:
     `ttl_ms` is 0 without an end. `is_start` is true for a request that counts as a start: it needs no renewal and no
     release. `deadline` is by the boot clock, infinite without an end. `process` is the ID of the
     process that acquired the lease. `reason` says why it was lost. `confirmation` is a renewal that was sent, and has
-    not been answered yet. Until a renewal succeeds, such a hold `is_claim`. `pending_until` is the deadline that an
+    not been answered yet. Until a renewal succeeds, such a lease `is_claim`. `pending_until` is the deadline that an
     unanswered renewal may have given the lease, and `failure` the error of the last one.
 
     It is renewed and released for one `member`, or with None for all; `sharing` is that of its request. One that
@@ -159,7 +159,7 @@ class LeaseState:
 
 
 def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool = False) -> Flow[list[LeaseState]]:
-    """Acquire the permits, and return a hold of each object. Waits without end for a timeout of None, tries once for 0.
+    """Acquire the permits; return a lease of each object. Waits without end for a timeout of None, tries once for 0.
 
     Raises `WouldBlock` (a try, or a lease that cannot grow), `WaitTimeout`, `Impossible`, `NotFound` (a try or
     `must_exist`), `AlreadyWaiting`, `Denied`, `Superseded`, `Unavailable`, and `LeaseLost` for a hold. After an error
@@ -184,7 +184,7 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
 
 
 def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[LeaseState] | Reply | Unavailable]:
-    """Send the request once. Return the holds if it was granted, else the reply or the error."""
+    """Send the request once. Return the leases if it was granted, else the reply or the error."""
     try:
         answer = yield request.call(mode, seconds)
         if answer.reply[0] == Code.HELD:
@@ -201,22 +201,22 @@ def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) 
 
 
 def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState] | Reply:
-    """Return the holds if the request was granted, else the reply."""
+    """Return the leases if the request was granted, else the reply."""
     if answer.reply[0] == Code.GRANTED:
-        holds = _holds(request, answer)
-        if mode == "try" or answer.received < min([hold.deadline for hold in holds]):
-            return holds  # otherwise this process was stopped for longer than the TTL
-        for hold in holds:
-            if 0 < hold.ttl_ms < durations.MIN_TTL:
+        leases = _leases(request, answer)
+        if mode == "try" or answer.received < min([lease.deadline for lease in leases]):
+            return leases  # otherwise this process was stopped for longer than the TTL
+        for lease in leases:
+            if 0 < lease.ttl_ms < durations.MIN_TTL:
                 raise InvalidInput(
-                    f"{hold.keys.id} has a ttl of {hold.ttl_ms}ms, which passes before a waiter knows of its grant",
+                    f"{lease.keys.id} has a ttl of {lease.ttl_ms}ms, which passes before a waiter knows of its grant",
                     hint=f"give it a ttl of at least {durations.MIN_TTL}ms",
                 )
         return Reply(Code.GRANTED, -1)
     return Reply.parse(answer.reply, answer.sent)
 
 
-def _holds(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
+def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
     if answer.acks < answer.replicas:
         raise Unavailable(
             f"{answer.acks} of {answer.replicas} replicas acknowledged the grant of {request.what}: it was given back",
@@ -224,19 +224,19 @@ def _holds(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
         )
     end = 2 + 2 * len(request.objects)
     grants, sent, holder = iter(answer.reply[2:end]), answer.sent, request.holder
-    holds = [
+    leases = [
         LeaseState(each, holder, permits, int(token), left_ms, since=sent)
         for each, permits, token, left_ms in zip(request.objects, request.permits, grants, grants, strict=True)
     ]
-    for hold in holds:
-        hold.member, hold.sharing = request.member, request.sharing
+    for lease in leases:
+        lease.member, lease.sharing = request.member, request.sharing
     if len(answer.reply) > end:
         more = to_record(answer.reply, end)
-        for at, hold in enumerate(holds):
-            hold.may_be_replaced = "replaceable" in more and hold.keys.kind is Kind.MUTEX
+        for at, lease in enumerate(leases):
+            lease.may_be_replaced = "replaceable" in more and lease.keys.kind is Kind.MUTEX
             if "slots" in more:
-                hold.slots = tuple(more["slots"][at].split())
-    return holds
+                lease.slots = tuple(more["slots"][at].split())
+    return leases
 
 
 def _wait(
@@ -263,9 +263,9 @@ def _wait(
 
 
 def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> Flow[LeaseState | None]:
-    """Confirm a grant to a waiter by renewing it. Return its hold, or None if the request must be sent again.
+    """Confirm a grant to a waiter by renewing it. Return its lease, or None if the request must be sent again.
 
-    With `request.claims`, the hold is returned as soon as the renewal was sent. Until the reply has come it lasts for
+    With `request.claims`, the lease is returned as soon as the renewal was sent. Until the reply has come it lasts for
     the rest of the claim window. The message has the server's time of the grant, and the reply `asked` that of the last
     call. The server ran that call after it was sent, so the grant was made after `asked.sent` plus the difference.
     """
@@ -281,18 +281,20 @@ def _claim(request: AcquireRequest, asked: Reply, message: str, now: float) -> F
     left = min(now, asked.sent + (granted_ms - int(asked.now_ms)) / 1000) + CLAIM - now
     if left < CLAIM / 2:
         return None  # this process was stopped for long
-    hold = LeaseState(request.objects[0], request.holder, request.permits[0], token, ttl_ms, since=now)
-    hold.member = request.member
-    renewal = yield Send(_renewal(hold.keys, hold.holder, token, ttl_ms, member=hold.member))
+    lease = LeaseState(request.objects[0], request.holder, request.permits[0], token, ttl_ms, since=now)
+    lease.member = request.member
+    renewal = yield Send(_renewal(lease.keys, lease.holder, token, ttl_ms, member=lease.member))
     if request.claims and renewal and ttl_ms:
-        hold.is_claim, hold.pending_until = True, hold.deadline
-        hold.deadline, hold.confirmation = min(hold.deadline, now + left), [renewal]
-        return hold
+        lease.is_claim, lease.pending_until = True, lease.deadline
+        lease.deadline, lease.confirmation = min(lease.deadline, now + left), [renewal]
+        return lease
     with suppress(KonductorError):
-        hold = yield from renew(hold.keys, hold.holder, token, ttl_ms, MIN_CALL_TIMEOUT, renewal, member=hold.member)
+        lease = yield from renew(
+            lease.keys, lease.holder, token, ttl_ms, MIN_CALL_TIMEOUT, renewal, member=lease.member
+        )
         now = yield Clock()
-        if now < hold.deadline:
-            return hold
+        if now < lease.deadline:
+            return lease
     return None
 
 
@@ -387,11 +389,11 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
         raise absent(keys)
     if code != Code.RENEWED:
         raise LeaseLost(f"{keys.id} is not held by {holder}: it never was, has ended or was given to another")
-    hold = LeaseState(keys, holder, permits, int(current), left, since=answer.sent)
-    hold.member = member
+    lease = LeaseState(keys, holder, permits, int(current), left, since=answer.sent)
+    lease.member = member
     if slots:
-        hold.slots = tuple(slots[0].split())
-    return hold
+        lease.slots = tuple(slots[0].split())
+    return lease
 
 
 class Released(StrEnum):
@@ -432,31 +434,31 @@ def release_call(
     return Call(RELEASE, keys.meta, (*arguments, member) if member else arguments, BEHIND_SENTINELS, seconds)
 
 
-def leave_call(hold: LeaseState, seconds: float, *, whole_client: bool) -> Call:
-    """Return the call by which the member of a hold leaves its lease, or with `whole_client` all of its client."""
-    arguments: tuple[str | int, ...] = (new_request_id(), hold.holder, hold.token, "released", "")
-    if hold.member:
+def leave_call(lease: LeaseState, seconds: float, *, whole_client: bool) -> Call:
+    """Return the call by which a member leaves its lease, or with `whole_client` all of its client."""
+    arguments: tuple[str | int, ...] = (new_request_id(), lease.holder, lease.token, "released", "")
+    if lease.member:
         # A member without the ID of an acquire is its whole client anyway, and each argument takes time.
-        arguments += (hold.member, "client") if whole_client and "/" in hold.member else (hold.member,)
-    return Call(RELEASE, hold.keys.meta, arguments, BEHIND_SENTINELS, seconds)
+        arguments += (lease.member, "client") if whole_client and "/" in lease.member else (lease.member,)
+    return Call(RELEASE, lease.keys.meta, arguments, BEHIND_SENTINELS, seconds)
 
 
-def release_others(hold: LeaseState, other: str, seconds: float) -> Flow[Released]:
+def release_others(lease: LeaseState, other: str, seconds: float) -> Flow[Released]:
     """Remove the clients that keep a released lease, as long as they give way. Return the outcome of the release.
 
     `other` is the client that the reply to the release has named.
     """
-    if hold.sharing is None:
+    if lease.sharing is None:
         return Released.RELEASED  # a pod has released all that is its own
     for _ in range(MEMBERS_LIMIT):
-        if not hold.sharing.gives_way(other):
+        if not lease.sharing.gives_way(other):
             break
         member = None if other == ADOPTED else other
-        answer = yield release_call(hold.keys, hold.holder, hold.token, seconds=seconds, member=member)
+        answer = yield release_call(lease.keys, lease.holder, lease.token, seconds=seconds, member=member)
         if len(answer.reply) == 2:
             return Released.RELEASED
         other = answer.reply[2]
-    hold.sharing.warn_kept(hold.keys.id, hold.holder)
+    lease.sharing.warn_kept(lease.keys.id, lease.holder)
     return Released.LEFT
 
 
