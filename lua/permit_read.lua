@@ -17,19 +17,31 @@
 
 local NAMESPACES = 100
 
--- Returns the holders in order of expiry, each with the fields of its hash.
+-- The fields that are read of each lease, and the place of each. Those from SHOWN on are the columns of the reply.
+local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
+for i = 1, #FIELDS.holder do
+  OF_LEASE[#OF_LEASE + 1] = FIELDS.holder[i]
+end
+for i = 1, #OF_LEASE do
+  AT[OF_LEASE[i]] = i
+end
+
+-- Returns the holders in order of expiry. There may be thousands, so they go straight into the form that
+-- `records.tabulate` makes.
 local function holders_of(object, limit)
-  local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {}
-  local fields = {'claim', 'shared', 'listed', 'guestpod', 'guestuid', unpack(FIELDS.holder)}
+  local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {table.concat(OF_LEASE, ' ', SHOWN)}
   for i = 1, #scored, 2 do
-    local row = records.load(lease_key(object, scored[i]), fields)
-    local lease = (row.shared or row.listed) and membership.read(object, scored[i])
-    row.holder, row.expires = scored[i], score_of(scored[i + 1]) < math.huge and scored[i + 1]
-    row.pod, row.uid = row.guestpod or row.pod, row.guestuid or row.uid
-    row.members = lease and table.concat(membership.list(lease), '\n')
-    rows[#rows + 1] = row
+    local row = weigh(call('HMGET', lease_key(object, scored[i]), unpack(OF_LEASE)))
+    local lease = (row[AT.shared] or row[AT.listed]) and membership.read(object, scored[i])
+    row[AT.holder], row[AT.expires] = scored[i], scored[i + 1] ~= 'inf' and scored[i + 1]
+    row[AT.pod], row[AT.uid] = row[AT.guestpod] or row[AT.pod], row[AT.guestuid] or row[AT.uid]
+    row[AT.members] = lease and table.concat(membership.list(lease), '\n')
+    local offset = #rows + 1 - SHOWN
+    for column = SHOWN, #OF_LEASE do
+      rows[offset + column] = row[column] or ''
+    end
   end
-  return records.tabulate(rows, {'expires', 'claim', 'members', unpack(FIELDS.holder)})
+  return #scored > 0 and rows
 end
 
 local function followers_text(request)
@@ -57,12 +69,12 @@ end
 -- Returns the use of each namespace, the largest first, if the object has a cap or has had guests. Of an RWMutex, a
 -- writer counts as one.
 local function namespaces_of(object)
-  local used, waiting, names = {}, {}, {}
-  if object.cap or call('HGET', object.meta, 'shared') then
-    local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
-    used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
-    waiting = shares.count(object.queue)
+  if not object.cap and not call('HGET', object.meta, 'shared') then
+    return nil
   end
+  local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
+  local used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
+  local waiting, names = shares.count(object.queue), {}
   for name in pairs(used) do
     names[#names + 1] = name
   end

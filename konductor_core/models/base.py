@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields
+from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, Self, cast
 
 from konductor_core.errors import InvalidInput, did_you_mean, either, quoted, refuse_unknown
@@ -195,6 +196,7 @@ def fields_of(model: type[Model]) -> list[Field[Any]]:
     return sorted(fields(model), key=lambda each: bool(each.kw_only))
 
 
+@cache
 def json_name(each: Field[Any]) -> str:
     """Return a field's name in manifests and JSON: `max_bypass_ms` is `maxBypass`."""
     if name := shape_of(each).name:

@@ -92,10 +92,6 @@ def stored_fields(model: type[Model]) -> dict[str, StoredField]:
     return by_name
 
 
-if not TYPE_CHECKING:  # mypy does not take the class of a model for hashable
-    stored_fields = cache(stored_fields)
-
-
 def encode_spec(spec: Spec) -> Record:
     """Return all fields of a spec as Redis stores them."""
     record: Record = {name: getattr(spec, name) for name in spec._derived}  # noqa: SLF001 - not for users
@@ -123,16 +119,31 @@ def encode_status(model: type[Model], document: Mapping[str, Any]) -> Record:
     return record
 
 
-def decode(model: type[M], record: Mapping[str, Any], /, **given: Any) -> M:  # noqa: ANN401 - any field's value
-    """Return the model of a record. The `given` values take the place of stored ones. Unknown names are ignored."""
+def decoder(model: type[M]) -> Callable[..., M]:
+    """Return the function that makes a model of a record, and of values that take the place of stored ones."""
+    texts, others, zeros = [], [], {}
     for name, (field, codec, unset, _) in stored_fields(model).items():
-        if field.name in given:
-            continue
-        text = record.get(name)
-        if text not in (None, "", unset):
-            given[field.name] = codec.decode(text)
-        elif text == "" and shape_of(field).form == "string":
-            given[field.name] = ""
-        elif field.default is MISSING and shape_of(field).form == "integer":
-            given[field.name] = 0  # a counter is stored with its first count
-    return model(**given)
+        form = shape_of(field).form
+        if form == "string":  # the empty text is a value too
+            texts.append((name, field.name))
+        else:
+            others.append((name, field.name, codec.decode, (None, "", unset)))
+        if form == "integer" and field.default is MISSING:
+            zeros[field.name] = 0  # a counter is stored with its first count
+
+    def decode(record: Mapping[str, Any], /, **given: object) -> M:
+        values: dict[str, Any] = zeros.copy()
+        for name, attribute in texts:
+            if name in record:
+                values[attribute] = record[name]
+        for name, attribute, convert, absent in others:
+            if (text := record.get(name)) not in absent:
+                values[attribute] = convert(text)
+        values |= given
+        return model(**values)
+
+    return decode
+
+
+if not TYPE_CHECKING:  # mypy does not take the class of a model for hashable
+    stored_fields, decoder = cache(stored_fields), cache(decoder)

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_253296bb26"
+NAME: Final = "konductor_46fb918fed"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

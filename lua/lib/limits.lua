@@ -32,7 +32,7 @@ function limits.load(object, limit, paused)
   object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
     object.permits = tonumber(limit) or 0
-    slots.load(object, unpack(weigh(call('HMGET', object.meta, 'slots', 'idle'))))
+    slots.load(object, unpack(weigh({object.features.slots or false, call('HGET', object.meta, 'idle')})))
   end
   pauses.load(object, paused)
 end

@@ -53,9 +53,11 @@ end
 
 -- Returns some fields of a hash as a record.
 function records.load(key, names)
-  local record = {}
-  for i, value in ipairs(weigh(call('HMGET', key, unpack(names)))) do
-    record[names[i]] = value or nil
+  local record, values = {}, weigh(call('HMGET', key, unpack(names)))
+  for i = 1, #names do
+    if values[i] then
+      record[names[i]] = values[i]
+    end
   end
   return record
 end

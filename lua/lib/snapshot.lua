@@ -6,19 +6,21 @@
 --@import records: records
 --@export named_rows, snapshot
 
--- Returns a table of up to `limit` members of a zset from a rank on, each with its time and its name.
+-- Returns a table of up to `limit` members of a zset from a rank on, each with its time and its name. There are
+-- thousands, so they go straight into the form that `records.tabulate` makes.
 local function named_rows(object, zset, limit, rank)
-  local scored, rows = members(zset, rank or 0, limit, 'WITHSCORES'), {}
+  local scored, rows = members(zset, rank or 0, limit, 'WITHSCORES'), {'id at name'}
   for first = 1, #scored, 2 * PAGE do
     local ids = {}
     for i = first, math.min(#scored, first + 2 * PAGE - 1), 2 do
       ids[#ids + 1] = scored[i]
     end
     for i, name in ipairs(weigh(call('HMGET', object.called, unpack(ids)))) do
-      rows[#rows + 1] = {id = ids[i], at = scored[first + 2 * i - 1], name = name}
+      local count = #rows
+      rows[count + 1], rows[count + 2], rows[count + 3] = ids[i], scored[first + 2 * i - 1], name or ''
     end
   end
-  return records.tabulate(rows, {'id', 'at', 'name'})
+  return rows
 end
 
 -- Returns the reply: the fields of the kind's `own`, the hash, the waiters, and the participants that are to come.

@@ -1,5 +1,5 @@
-#!lua name=konductor_253296bb26
-local LIBRARY = 'konductor_253296bb26'
+#!lua name=konductor_46fb918fed
+local LIBRARY = 'konductor_46fb918fed'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -217,9 +217,11 @@ function records.write(key, record)
 call('HSET', key, unpack(records.append({}, record)))
 end
 function records.load(key, names)
-local record = {}
-for i, value in ipairs(weigh(call('HMGET', key, unpack(names)))) do
-record[names[i]] = value or nil
+local record, values = {}, weigh(call('HMGET', key, unpack(names)))
+for i = 1, #names do
+if values[i] then
+record[names[i]] = values[i]
+end
 end
 return record
 end
@@ -1384,7 +1386,7 @@ object.limit, object.is_hidden = limit, limit and object.permits == 0
 object.was_exposed = limit and not object.is_hidden
 if object.is_hidden then
 object.permits = tonumber(limit) or 0
-slots.load(object, unpack(weigh(call('HMGET', object.meta, 'slots', 'idle'))))
+slots.load(object, unpack(weigh({object.features.slots or false, call('HGET', object.meta, 'idle')})))
 end
 pauses.load(object, paused)
 end
@@ -1618,7 +1620,7 @@ extra = tonumber(extra) or 0, grants = tonumber(grants) or 0, expiries = tonumbe
 calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
 features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
 keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
-waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
+waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0, has_new_spec = false,
 }
 keys.note_parent(object)
 OBJECTS[#OBJECTS + 1] = object
@@ -3553,18 +3555,27 @@ local followers_of, request_of, waiter_row = lib.requests.followers_of, lib.requ
 lib.requests.waiter_row
 local shares = lib.shares.shares
 local NAMESPACES = 100
-local function holders_of(object, limit)
-local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {}
-local fields = {'claim', 'shared', 'listed', 'guestpod', 'guestuid', unpack(FIELDS.holder)}
-for i = 1, #scored, 2 do
-local row = records.load(lease_key(object, scored[i]), fields)
-local lease = (row.shared or row.listed) and membership.read(object, scored[i])
-row.holder, row.expires = scored[i], score_of(scored[i + 1]) < math.huge and scored[i + 1]
-row.pod, row.uid = row.guestpod or row.pod, row.guestuid or row.uid
-row.members = lease and table.concat(membership.list(lease), '\n')
-rows[#rows + 1] = row
+local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
+for i = 1, #FIELDS.holder do
+OF_LEASE[#OF_LEASE + 1] = FIELDS.holder[i]
 end
-return records.tabulate(rows, {'expires', 'claim', 'members', unpack(FIELDS.holder)})
+for i = 1, #OF_LEASE do
+AT[OF_LEASE[i]] = i
+end
+local function holders_of(object, limit)
+local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {table.concat(OF_LEASE, ' ', SHOWN)}
+for i = 1, #scored, 2 do
+local row = weigh(call('HMGET', lease_key(object, scored[i]), unpack(OF_LEASE)))
+local lease = (row[AT.shared] or row[AT.listed]) and membership.read(object, scored[i])
+row[AT.holder], row[AT.expires] = scored[i], scored[i + 1] ~= 'inf' and scored[i + 1]
+row[AT.pod], row[AT.uid] = row[AT.guestpod] or row[AT.pod], row[AT.guestuid] or row[AT.uid]
+row[AT.members] = lease and table.concat(membership.list(lease), '\n')
+local offset = #rows + 1 - SHOWN
+for column = SHOWN, #OF_LEASE do
+rows[offset + column] = row[column] or ''
+end
+end
+return #scored > 0 and rows
 end
 local function followers_text(request)
 local names = {}
@@ -3586,12 +3597,12 @@ end
 return records.tabulate(rows, {'holder', 'request', 'permits', 'priority', 'since', 'pod', 'followers'})
 end
 local function namespaces_of(object)
-local used, waiting, names = {}, {}, {}
-if object.cap or call('HGET', object.meta, 'shared') then
-local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
-used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
-waiting = shares.count(object.queue)
+if not object.cap and not call('HGET', object.meta, 'shared') then
+return nil
 end
+local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
+local used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
+local waiting, names = shares.count(object.queue), {}
 for name in pairs(used) do
 names[#names + 1] = name
 end
@@ -5672,17 +5683,18 @@ local read_fields = lib.journal.read_fields
 local listeners_of, listening = lib.listeners.listeners_of, lib.listeners.listening
 local records = lib.records.records
 local function named_rows(object, zset, limit, rank)
-local scored, rows = members(zset, rank or 0, limit, 'WITHSCORES'), {}
+local scored, rows = members(zset, rank or 0, limit, 'WITHSCORES'), {'id at name'}
 for first = 1, #scored, 2 * PAGE do
 local ids = {}
 for i = first, math.min(#scored, first + 2 * PAGE - 1), 2 do
 ids[#ids + 1] = scored[i]
 end
 for i, name in ipairs(weigh(call('HMGET', object.called, unpack(ids)))) do
-rows[#rows + 1] = {id = ids[i], at = scored[first + 2 * i - 1], name = name}
+local count = #rows
+rows[count + 1], rows[count + 2], rows[count + 3] = ids[i], scored[first + 2 * i - 1], name or ''
 end
 end
-return records.tabulate(rows, {'id', 'at', 'name'})
+return rows
 end
 local function snapshot(object, kind, waiters_limit, own)
 local expected = kind.counted and coming.list(object, object[kind.counted]) or {}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -28,5 +29,5 @@ def rows_of(record: Mapping[str, Any], name: str) -> list[dict[str, Any]]:
         return []
     header, *values = record[name]
     columns = header.split()
-    width = len(columns)
-    return [dict(zip(columns, values[at : at + width], strict=True)) for at in range(0, len(values), width)]
+    rows = zip(*[iter(values)] * len(columns), strict=True)
+    return list(map(dict, map(zip, repeat(columns), rows)))  # a barrier has thousands

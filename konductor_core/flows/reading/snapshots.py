@@ -29,7 +29,7 @@ from konductor_core.models import (
     WaitGroupStatus,
 )
 from konductor_core.models.objects import Missing
-from konductor_core.models.storing import decode
+from konductor_core.models.storing import decoder
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
@@ -85,15 +85,14 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
         meta["permits"] = meta["limit"]
     if not meta.get("keyttl"):  # an earlier release leaves them behind when it replaces a keyed semaphore
         meta.pop("overrides", None)
-    return decode(
-        STATUSES[keys.kind],
+    return decoder(STATUSES[keys.kind])(
         meta | reply,
         namespace=keys.namespace,
         name=keys.name,
         key=keys.key,
         labels={str(name): str(value) for name, value in json.loads(meta.get("labels", "{}")).items()},
         next_change_ms=int(words[1]),
-        spec=decode(SPECS[keys.kind], meta, keyed=bool(meta.get("keyttl"))),
+        spec=decoder(SPECS[keys.kind])(meta, keyed=bool(meta.get("keyttl"))),
         **(_of_latch if keys.kind in _LATCHES else _of_permits)(keys, reply, meta),
     )
 
@@ -112,7 +111,7 @@ def listeners_of(rows: Iterable[dict[str, Any]]) -> tuple[Listener, ...]:
         pod, _, holder = rest.partition(" ")
         if holder:
             pod, within = split_place("" if pod == NO_POD else pod)
-            listeners.append(decode(Listener, row, holder=holder, pod=pod, within=within, since_ms=int(since)))
+            listeners.append(decoder(Listener)(row, holder=holder, pod=pod, within=within, since_ms=int(since)))
     return tuple(sorted(listeners, key=lambda each: (each.since_ms, each.holder, each.request)))
 
 
@@ -134,7 +133,7 @@ def _of_permits(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -
         "pauses": Pause.in_force(own_pause, parents_pause, keys.key),
         "holders": tuple(_holder(keys, row, winners.get(row["token"], "")) for row in rows_of(reply, "holders")),
         "waiters": waiters_of(keys, rows_of(reply, "waiters")),
-        "namespaces": tuple(decode(NamespaceUse, row) for row in rows_of(reply, "namespaces")),
+        "namespaces": tuple(map(decoder(NamespaceUse), rows_of(reply, "namespaces"))),
         "counters": {name: int(meta.get(field) or 0) for field, name in _PERMIT_COUNTERS.items()},
     }
     if keys.kind is Kind.ONCE:
@@ -157,7 +156,7 @@ _PERMIT_COUNTERS: Final = {
 
 
 def _members(names: str) -> tuple[LeaseMember, ...]:
-    return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name)
+    return tuple(LeaseMember(**split_member(name)) for name in sorted(names.split("\n")) if name) if names else ()
 
 
 def _who(of: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
@@ -168,14 +167,15 @@ def _who(of: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
 
 
 def _holder(keys: ObjectKeys, row: dict[str, Any], winner: str) -> Holder:
-    row |= {"permits": row["permits"] or 1, "since": row["since"] or 0}  # the lease's hash may have expired just now
-    return decode(Holder, row, members=_members(row["members"]), superseded_by=winner, **_who(keys, row))
+    if not row["token"]:  # the lease's hash has expired just now
+        row |= {"permits": 1, "since": 0}
+    return decoder(Holder)(row, members=_members(row["members"]), superseded_by=winner, **_who(keys, row))
 
 
 def waiters_of(of: ObjectKeys | ObjectRef, rows: Iterable[dict[str, Any]]) -> tuple[Waiter, ...]:
     """Return the waiters in the rows of a queue."""
     return tuple(
-        decode(Waiter, row, position=position, followers=_members(row.get("followers", "")), **_who(of, row))
+        decoder(Waiter)(row, position=position, followers=_members(row.get("followers", "")), **_who(of, row))
         for position, row in enumerate(rows, 1)
     )
 
@@ -191,9 +191,9 @@ def _of_latch(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> 
         return values
     if keys.kind is Kind.WAITGROUP:
         for name in ("members", "finished"):
-            values[name] = tuple(decode(Member, row) for row in rows_of(reply, name))
+            values[name] = tuple(map(decoder(Member), rows_of(reply, name)))
     else:
-        values["arrivals"] = tuple(decode(Arrival, row) for row in rows_of(reply, "arrivals"))
+        values["arrivals"] = tuple(map(decoder(Arrival), rows_of(reply, "arrivals")))
         values["arrivals_total"] = reply["arrived"]
         if meta["cyclic"] == "1":
             values["last_opened_cycle"] = int(meta.get("lastcycle") or 0)
@@ -206,7 +206,7 @@ def _of_participants(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict
     """Return who is missing while the object waits, and who has failed until it opens."""
     values: dict[str, Any] = {"counters": {"repeats": int(meta.get("repeats") or 0)}}
     if meta["phase"] == "Waiting":
-        values["missing"] = tuple(decode(Missing, row) for row in sorted(coming, key=lambda row: row["name"]))
+        values["missing"] = tuple(map(decoder(Missing), sorted(coming, key=lambda row: row["name"])))
     if meta["phase"] not in {"Open", "Done"}:
         values["failures"] = tuple(_failure(json.loads(row["failure"])) for row in coming if row["failure"])
     # A reset by an earlier release leaves these fields behind.
