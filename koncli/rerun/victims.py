@@ -76,7 +76,7 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
     if job.ended_ms < history.epoch_ms:
         return False
     if job.failure and job.failure.container:
-        return _reported_in_wait(job, wait, history, job.failure.container, job.failure.reason)
+        return _reported_in_wait(job, wait, history, job.failure.container, job.failure.exit_code)
     pods = _last_failed_pods(job.pods)
     is_past_deadline = job.reason == "DeadlineExceeded"
     if pods and not is_past_deadline:
@@ -135,12 +135,11 @@ def _pod_failed_in_wait(job: PipelineJob, pod: KubePod, wait: ObjectRef, history
     return False
 
 
-def _reported_in_wait(job: PipelineJob, wait: ObjectRef, history: History, container: str, reason: str) -> bool:
-    """Judge a deleted Job by the container and the reason that the controller has reported."""
+def _reported_in_wait(job: PipelineJob, wait: ObjectRef, history: History, container: str, exit_code: int) -> bool:
+    """Judge a deleted Job by the container and the exit code that the controller has reported."""
     if container.startswith(("konductor-wait-", "konductor-acquire")):
         return wait in job.annotated_waits
-    exit_code = re.search(r"exited with code (\d+)", reason)
-    return wait not in job.annotated_waits and exit_code is not None and history.explains(int(exit_code[1]))
+    return wait not in job.annotated_waits and exit_code != 0 and history.explains(exit_code)
 
 
 def _calls_wait(container: Json, wait: ObjectRef) -> bool:

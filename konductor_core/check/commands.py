@@ -13,7 +13,7 @@ from konductor_core.check.steps import Step
 from konductor_core.errors import InvalidInput
 from konductor_core.values.amounts import LEASED, MODE_PERMITS, parse_amount
 from konductor_core.values.durations import to_ms
-from konductor_core.values.guests import ONE_NAMESPACE
+from konductor_core.values.guests import ForeignObjectError
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import split_key
 from konductor_core.values.references import amount_doubt, target_doubt
@@ -152,7 +152,7 @@ def _call(given: Sequence[str], namespace: str, *, sure: bool) -> Iterator[Step]
             ref = ObjectRef(Kind.parse(first), namespace, *split_key(rest[1]))
             yield from _verb(ref, rest[0], rest[2:], words, sure=sure)
     except InvalidInput as error:  # not a call for an object, or its name is in a variable
-        if ONE_NAMESPACE in error.message:
+        if isinstance(error, ForeignObjectError):
             yield Step("refused", {}, f"{error.message}: {error.hint}", sure)
 
 

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal
+from typing import Any, Literal
 
-from konductor_core.errors import Superseded
-from konductor_core.models.base import Model, choice, count, items, moment, text
+from konductor_core.models.base import Model, choice, count, internal, items, moment, text
 from konductor_core.models.objects import Named, named
 
-__all__ = ["Failure", "OnFailure", "failure_list", "failure_policy"]
+__all__ = ["Failure", "OnFailure", "command_line", "failure_list", "failure_policy"]
 
 OnFailure = Literal["Wait", "Fail"]
-
-_SUPERSEDED: Final = re.compile(rf"konductor-acquire exited with code {Superseded.exit_code}\b|\(Superseded\)")
-"""The stored reasons of a pod that has lost while it waited, and of one that was replaced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,39 +31,40 @@ class Failure(Named, Model):
     waited_for: str = field(
         default="", metadata=text("The objects that it waited for when it failed, separated by spaces.", sparse=True)
     )
+    exit_code: int = field(default=0, compare=False, metadata=internal())
+    """That of the `container`. Like the next two, it adds nothing to the `reason`, and is for programs."""
+    is_superseded: bool = field(default=False, compare=False, metadata=internal())
+    """True if the `onConflict` of a mutex has ended it."""
+    short_reason: str = field(default="", compare=False, metadata=internal())
+    """The reason without the end of its Job, where that only follows from the pod's failure."""
 
     @property
     def summary(self) -> str:
         """Who has failed and why, for messages."""
         return f"{self.shown} has failed: {self.reason}"
 
-    @property
-    def is_superseded(self) -> bool:
-        """True if the `onConflict` of a mutex has ended it."""
-        return bool(_SUPERSEDED.search(self.reason))
-
     def logs_command(self, namespace: str) -> str:
         """Return the command that shows its logs, or the Events of a Job that has left no pod."""
         if not self.pod:
-            return _command("kubectl", "-n", namespace, "describe", f"job/{self.job}")
+            return command_line("kubectl", "-n", namespace, "describe", f"job/{self.job}")
         container = ("-c", self.container) if self.container else ()
-        return _command("kubectl", "-n", namespace, "logs", f"pod/{self.pod}", *container)
+        return command_line("kubectl", "-n", namespace, "logs", f"pod/{self.pod}", *container)
 
     def rerun_command(self, namespace: str) -> str:
         """Return the command that runs its Job again; nothing without a Job, or if that was superseded."""
         is_due = self.job and not self.is_superseded
-        return _command("koncli", "rerun", f"job/{self.job}", "-n", namespace) if is_due else ""
+        return command_line("koncli", "rerun", f"job/{self.job}", "-n", namespace) if is_due else ""
 
     def sentence(self, namespace: str) -> str:
         """Return the summary with both commands; for a failed wait, with the command that finds its cause."""
         if self.waited_for:
-            explain = _command("koncli", "explain", self.job or self.shown, "-n", namespace)
+            explain = command_line("koncli", "explain", self.job or self.shown, "-n", namespace)
             return f"{self.shown} has failed in its wait for {self.waited_for} (to find the cause: {explain})"
         commands = {"logs": self.logs_command(namespace), "run it again": self.rerun_command(namespace)}
         return f"{self.summary} ({'; '.join(f'{what}: {how}' for what, how in commands.items() if how)})"
 
 
-def _command(*words: str) -> str:
+def command_line(*words: str) -> str:
     """Return a command line; nothing if a terminal may act on its characters."""
     line = shlex.join(words)
     return line if line.isprintable() else ""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, Literal
 
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.values.guests import ONE_NAMESPACE
+from konductor_core.values.guests import ONE_NAMESPACE, ForeignObjectError
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import COUNT_MAX, check_count, join_key, split_key
 from konductor_core.values.references import log_typo, spelled, split_amount
@@ -49,7 +49,7 @@ def _leased_kind(ref: str) -> Kind:
     except InvalidInput:
         if "/" in rest and rest.partition("/")[0] in {each.key for each in LEASED}:
             hint = f"name it {rest}, and choose the namespace for all of the request with -n, or with in_namespace()"
-            raise InvalidInput(f"{quoted(ref)} names a namespace: {ONE_NAMESPACE}", hint=hint) from None
+            raise ForeignObjectError(f"{quoted(ref)} names a namespace: {ONE_NAMESPACE}", hint=hint) from None
         raise
     if kind not in LEASED:
         raise InvalidInput(f"{quoted(ref)} grants no permits: name objects like semaphore/load-concurrency or mutex/x")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from konductor_core.errors import NotShared
+from konductor_core.errors import InvalidInput, NotShared
 from konductor_core.values.identity import GROUP
 from konductor_core.values.names import GUEST, LABEL_MAX, LABEL_PATTERN
 
@@ -13,6 +13,7 @@ __all__ = [
     "ONE_NAMESPACE",
     "SHARED_WITH",
     "USER_PREFIX",
+    "ForeignObjectError",
     "guest_of",
     "holder_in",
     "listed",
@@ -30,6 +31,10 @@ USER_PREFIX: Final = "konductor-"
 
 ONE_NAMESPACE: Final = "a request is granted atomically, which Redis can do only within one namespace"
 """The reason why a request cannot name objects of two namespaces."""
+
+
+class ForeignObjectError(InvalidInput):
+    """A request names an object together with its namespace."""
 
 
 def namespace_of_user(user: str) -> str:

@@ -6,7 +6,9 @@ Each function is the fallback for data that lacks a field. Clients import this m
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Any, Final
+
+from konductor_core.errors import Superseded
 
 _DEPLOYED: Final = re.compile(
     r"(.+)-(?!\d+-)[bcdfghjklmnpqrstvwxz2456789]{8,10}-[bcdfghjklmnpqrstvwxz2456789]{5}"  # digits are a CronJob's time
@@ -69,6 +71,17 @@ def workloads_of(pod: str) -> list[str]:
     while (parts := names[-1].rpartition("-"))[0] and parts[2].isdecimal():
         names.append(parts[0])
     return names
+
+
+def failure_facts(reason: str) -> dict[str, Any]:
+    """Return the fields of a `Failure` that earlier controllers store only in its reason."""
+    exited = re.search(r"exited with code (\d+)", reason)
+    has_lost_in_wait = re.search(rf"konductor-acquire exited with code {Superseded.exit_code}\b", reason)
+    return {
+        "exit_code": int(exited[1]) if exited else 0,
+        "is_superseded": bool(has_lost_in_wait) or "(Superseded)" in reason,
+        "short_reason": re.sub(r", job/\S+ ended with .*", "", reason),
+    }
 
 
 # A stored condition of a gate and a stored obstacle cannot gain a field: earlier releases would refuse them.

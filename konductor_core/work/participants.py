@@ -7,7 +7,9 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from konductor_core.errors import Superseded
 from konductor_core.models.failures import Failure
+from konductor_core.pods.annotations import ACQUIRER, SUPERSEDED
 from konductor_core.values.participants import Participant, participant_of
 from konductor_core.work.attempts import UNKNOWN, Exit
 from konductor_core.work.jobs import is_within
@@ -146,6 +148,8 @@ class Workload:
             at_ms=pod.ended_ms,
             pod=pod.name if has_logs or job is None else "",
             container=pod.exit.container,
+            exit_code=pod.exit.code,
+            is_superseded=pod.stopped == SUPERSEDED or pod.exit[:2] == (ACQUIRER, Superseded.exit_code),
             waited_for=" ".join(pod.failed_waits(is_past_deadline=bool(job and job.reason == "DeadlineExceeded"))),
         )
         if job is None:
@@ -154,6 +158,7 @@ class Workload:
             failure,
             reason=", ".join(filter(None, (pod.why, _ending(job, pod)))),
             at_ms=job.ended_ms or pod.ended_ms or job.created_ms,
+            short_reason=pod.why if job.outcome == "Failed" and not pod.is_false_success else "",
             lost=lost,
             job=job.name,
             cron_job=job.cron_job,

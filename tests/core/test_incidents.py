@@ -15,6 +15,7 @@ from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import BarrierSpec, Failure, MutexSpec, Pause, SemaphoreSpec
 from konductor_core.models.objects import Missing
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.legacy import failure_facts
 from konductor_core.values.origins import Origin, arrival_at
 from tests.support.scenes import MINUTE, NOW, barrier, lease, listener, permits, waiter
 
@@ -40,6 +41,7 @@ def failure(pod, waited_for="", code=7):
     job = "-".join(pod.split("-")[:2])
     reason = f"container main exited with code {code}, job/{job} ended with BackoffLimitExceeded"
     known = {"job": job, "pod": pod, "container": "main", "cron_job": pod.partition("-")[0], "lost": 1}
+    known |= failure_facts(reason)
     return Failure(id=work(pod), name=work(pod), reason=reason, at_ms=NOW, waited_for=waited_for, **known)
 
 
@@ -67,7 +69,7 @@ RERUN = "koncli rerun --run tonight -n etl"
 INCIDENTS = {
     "failed shard": (night(stage("extracted", [EXTRACT], [TRANSFORM], [failure(EXTRACT)])), WAITING, SHARD, RERUN),
     "superseded run": (
-        night(stage("extracted", [EXTRACT], [TRANSFORM], [replace(failure(EXTRACT), reason="stopped (Superseded)")])),
+        night(stage("extracted", [EXTRACT], [TRANSFORM], [replace(failure(EXTRACT), is_superseded=True)])),
         WAITING,
         "Job extract-29971863, index 2, was superseded, as the onConflict of its mutex asks",
         "end the Jobs that still wait for it: a newer run has taken over",
@@ -245,7 +247,8 @@ def test_kubectl_shows_without_which_job_a_barrier_cannot_open(failures, spec, s
     ],
 )
 def test_no_rerun_is_offered_for_a_superseded_job(reason, is_offered):
-    assert ("koncli rerun" in replace(failure(EXTRACT), reason=reason).sentence("etl")) == is_offered
+    stored = replace(failure(EXTRACT), reason=reason, **failure_facts(reason))
+    assert ("koncli rerun" in stored.sentence("etl")) == is_offered
 
 
 def test_a_keyed_object_is_explained_by_its_keys_in_use():

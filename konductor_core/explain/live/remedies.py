@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
@@ -11,6 +10,7 @@ from konductor_core.explain.live.graph import Wait, unmet
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.base import Model
 from konductor_core.models.base import text as text_shape
+from konductor_core.models.failures import command_line
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.identity import Kind
 from konductor_core.values.legacy import ABSENT, observed_state
@@ -76,7 +76,7 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield Remedy(f"see why {first.name} has failed", first.failure.logs_command(namespace), "logs")
             yield _rerun(graph, first)
         case "node":
-            yield Remedy("see why it is not ready", _line("kubectl", "describe", "node", first.node), "inspect")
+            yield Remedy("see why it is not ready", command_line("kubectl", "describe", "node", first.node), "inspect")
             yield Remedy("bring the node back; if that is not possible, switch it off")
             command = _kubectl(namespace, "delete", "pod", root.name, "--force")
             risk = "if the node is only cut off, the pod keeps working beside its successor"
@@ -123,7 +123,7 @@ def _rerun(graph: WaitGraph, work: FailedWork) -> Remedy:
     is_run = work.failure and work.failure.cron_job and ref.key and not ref.key.startswith("-")
     what = ("--run", ref.key) if is_run else (f"job/{job}",)
     text = f"once the cause is fixed, run job/{job} again, and what failed because of it"
-    return Remedy(text, _line("koncli", "rerun", *what, "-n", ref.namespace))
+    return Remedy(text, command_line("koncli", "rerun", *what, "-n", ref.namespace))
 
 
 def _of_quota(namespace: str, job: str) -> Iterator[Remedy]:
@@ -189,7 +189,7 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
             if guess := did_you_mean(ref.name, {each.name for each in graph.statuses if each.kind == ref.kind}):
                 yield Remedy(f"correct the name, if you meant {ref.kind.lower()}/{guess}")
             options = (*_SPEC.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
-            command = _line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
+            command = command_line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
             yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command)
         case PermitStatus() if status.pauses:
             for pause in status.pauses:
@@ -216,7 +216,7 @@ def _of_gate(gate: GateStatus) -> Iterator[Remedy]:
             yield Remedy(f"create {target.id}, or correct its name in the gate")
         elif target.kind == "Job" and state == "Failed":
             yield Remedy(f"see why {target.id} has failed", _kubectl(target.namespace, "logs", target.id), "logs")
-            command = _line("koncli", "rerun", target.id, "-n", target.namespace)
+            command = command_line("koncli", "rerun", target.id, "-n", target.namespace)
             yield Remedy(f"once the cause is fixed, run {target.id} again, and what failed because of it", command)
         else:
             yield Remedy(f"see why {target.id} is not {condition.state}", _describe(target), "inspect")
@@ -244,12 +244,12 @@ def _redefining(graph: WaitGraph, status: SemaphoreStatus, permits: str, cap: in
     words += ["--keyed"] if spec.keyed else []
     words += [word for key, number in overrides.items() for word in ("--override", f"{join_key('', key)[1:]}={number}")]
     words += [word for key, value in status.labels.items() for word in ("-l", f"{key}={value}")]
-    return _line("koncli", "semaphore", "create", status.name, "--permits", permits, *words, "-n", status.namespace)
+    return _koncli(parent.ref, "create", "--permits", permits, *words)
 
 
 def _describe(ref: ObjectRef) -> str:
     if ref.kind in set(Kind):
-        return _line("koncli", "explain", ref.id, "-n", ref.namespace)
+        return command_line("koncli", "explain", ref.id, "-n", ref.namespace)
     return _kubectl(ref.namespace, "describe", ref.id)
 
 
@@ -257,16 +257,10 @@ def _koncli(ref: ObjectRef, verb: str, *words: str) -> str:
     """Return a command on one object. Its last word may be a name that begins like an option."""
     start, place = ("koncli", ref.kind.lower(), verb, ref.target), ("-n", ref.namespace)
     is_odd = len(words) == 1 and words[0].startswith("-")
-    return _line(*start, *place, "--", *words) if is_odd else _line(*start, *words, *place)
+    return command_line(*start, *place, "--", *words) if is_odd else command_line(*start, *words, *place)
 
 
 def _kubectl(namespace: str, *words: str) -> str:
     """Return a command; nothing if a name from a client would be taken for an option."""
     is_odd = any(word.startswith("-") for word in words if word != "--force")
-    return "" if is_odd else _line("kubectl", "-n", namespace, *words)
-
-
-def _line(*words: str) -> str:
-    """Return a command line; nothing if a terminal may act on its characters."""
-    line = shlex.join(words)
-    return line if line.isprintable() else ""
+    return "" if is_odd else command_line("kubectl", "-n", namespace, *words)

@@ -226,7 +226,7 @@ def failed(failures: Sequence[Failure]) -> str:
     if first.is_superseded:
         return f"{who} was superseded, as the onConflict of its mutex asks"
     waited = f" in its wait for {named(first.waited_for.split())}" if first.waited_for else ""
-    return f"{who} failed{waited}: {first.reason.partition(f', job/{first.job} ended with ')[0]}"
+    return f"{who} failed{waited}: {first.short_reason or first.reason}"
 
 
 def lacking(status: Status) -> str:

@@ -36,6 +36,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED, mode_of
 from konductor_core.values.guests import guest_of
 from konductor_core.values.identity import Kind
+from konductor_core.values.legacy import failure_facts
 from konductor_core.values.members import split_member
 from konductor_core.values.names import unescaped
 from konductor_core.values.process import split_place
@@ -219,9 +220,9 @@ def _of_participants(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict
 
 def _failure(stored: dict[str, Any]) -> Failure:
     """Return a stored failure with values of the right types: users may write anything in their namespace."""
-    stored = {"waited_for": ""} | stored  # format 3 lacks it
-    texts = {each.name: str(stored[each.name]) for each in fields(Failure) if each.type == "str"}
-    return Failure(at_ms=int(stored["at_ms"]), lost=int(stored["lost"]), **texts)
+    stored = {"waited_for": ""} | failure_facts(str(stored["reason"])) | stored  # earlier formats lack these
+    types: dict[object, Any] = {"str": str, "int": int, "bool": bool}
+    return Failure(**{field.name: types[field.type](stored[field.name]) for field in fields(Failure)})
 
 
 @reads

@@ -17,6 +17,7 @@ from konductor_core.models import (
 )
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubePod
+from konductor_core.values.legacy import failure_facts
 
 T0 = datetime(2024, 12, 14, 22, 30, tzinfo=UTC)
 MINUTE = 28903590
@@ -88,7 +89,7 @@ def pod_of(*init, main=None, phase="Failed", created=10, index=None, name="p"):
 
 
 def failure_of(at_ms=0, job="j", reason="", container=""):
-    return Failure(id=job, job=job, at_ms=at_ms, reason=reason, container=container)
+    return Failure(id=job, job=job, at_ms=at_ms, reason=reason, container=container, **failure_facts(reason))
 
 
 def _head(target, created):

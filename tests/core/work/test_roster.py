@@ -8,6 +8,7 @@ from konductor_core.flows.maintenance.upkeep import EXPECTED, Repeat
 from konductor_core.models.failures import Failure
 from konductor_core.pods.annotations import DONE_INDEXES, STOPPED, SUPERSEDED
 from konductor_core.values.kube_objects import JOB_INDEX
+from konductor_core.values.legacy import failure_facts
 from konductor_core.work.roster import Times, roster
 from tests.core.work.bodies import CREATED, ENDED, JOB_ENDED, NOW, asked, indexed, job, pod
 
@@ -259,6 +260,8 @@ def test_a_failure_names_the_pod_with_the_logs_and_the_job_to_run_again(objects,
     [failure] = [each.failure for each in counted(*objects).expected.values() if each.failure]
     of_its_job = {"id": "j", "name": "j", "job": "j", "lost": 1, "at_ms": JOB_ENDED * 1000} if failure.job else {}
     assert failure == Failure(reason=failure.reason, **(of_its_job | fields))
+    facts = failure.exit_code, failure.is_superseded, failure.short_reason or failure.reason
+    assert facts == tuple(failure_facts(failure.reason).values())
 
 
 def test_a_signalled_pod_of_a_job_without_indexes_leaves_its_arrival_missing():
@@ -436,3 +439,10 @@ def test_a_pod_of_an_earlier_release_does_the_work_of_its_job():
 def test_the_failure_of_a_large_job_counts_the_indexes_that_are_not_listed():
     listed = counted(job("Failed", spec=indexed(EXPECTED + 8))).expected.values()
     assert sum(each.failure.lost for each in listed) == EXPECTED + 8
+
+
+@pytest.mark.parametrize("stopped", ["Superseded", "LeaseLost"])
+def test_a_failure_says_whether_its_pod_was_superseded(stopped):
+    attempt = replace(of_job("ok")[0], phase="Failed", stopped=stopped, lost_lease=True)
+    [expected] = counted(job("Failed"), attempt).expected.values()
+    assert expected.failure.is_superseded == (stopped == "Superseded")
