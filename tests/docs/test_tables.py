@@ -95,6 +95,7 @@ OF_KEYED = ("keyed", "keyttl", "newest", "reach", "resumes", "kept", "wanted")
 """Further fields in the hashes of keyed objects and of keys."""
 
 CONTROLLERS = (
+    "origins",
     "functions",
     "users",
     "guests",
