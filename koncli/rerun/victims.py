@@ -104,11 +104,14 @@ def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None])
 
 
 def _is_overtaken(job: PipelineJob, mutex: Status | None) -> bool:
-    """Tell if a mutex has seen a request of a later second than the Job's. A replaced holder leaves no pod."""
+    """Tell if a mutex has seen a request of a later second than the Job's. A replaced holder leaves no pod.
+
+    This foresees `newest.supersedes` of Lua. tests/scripts/test_newest_wins.py keeps the two equal.
+    """
     if not isinstance(mutex, MutexStatus) or mutex.spec.on_conflict not in {"KeepNewest", "Replace"}:
         return False
     moment = scheduled_time(job.metadata, job.cron_job)
-    return not isinstance(moment, str) and int(moment.timestamp()) < (mutex.newest_ms or 0) // 1000
+    return not isinstance(moment, str) and 0 < int(moment.timestamp()) < (mutex.newest_ms or 0) // 1000
 
 
 def _last_failed_pods(pods: Sequence[KubePod]) -> list[KubePod]:
