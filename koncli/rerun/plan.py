@@ -9,7 +9,7 @@ from koncli.rerun.arrivals import JobArrivals
 from koncli.rerun.victims import failed_in_wait, was_superseded
 from konductor_core.errors import Denied
 from konductor_core.explain.live.graph import failures, unmet
-from konductor_core.models import GateStatus
+from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.values.identity import ObjectRef
 from konductor_core.work.jobs import ranges_text
 from konductor_core.work.schedules import SCHEDULED
@@ -114,10 +114,10 @@ def make_plan(
     if not force:
         _respect_forbid(namespace, plan)
     _note_failures(plan, statuses.values(), jobs)
-    failed = [status for status in statuses.values() if _phase(status) == "Failed"]
+    failed = [status for status in statuses.values() if status.phase == "Failed"]
     plan.reopen = sorted(failed, key=lambda status: isinstance(status, GateStatus))  # gates depend on the others
-    eager = [status for status in statuses.values() if getattr(status.spec, "on_failure", None) == "Fail"]
-    plan.at_risk = [status for status in eager if _phase(status) == "Waiting"]
+    counting = [status for status in statuses.values() if isinstance(status, BarrierStatus | WaitGroupStatus)]
+    plan.at_risk = [status for status in counting if status.spec.on_failure == "Fail" and status.phase == "Waiting"]
     return plan
 
 
@@ -132,7 +132,7 @@ def _with_victims(
         size = len(jobs) + len(closed)
         for job in jobs.values():
             targets = _read_all(namespace, job.arrives, job.run).values()
-            closed |= {status.ref: status for status in targets if _phase(status) not in {"Open", "Done"}}
+            closed |= {status.ref: status for status in targets if status.phase not in {"Open", "Done"}}
         causes = {*closed, *(ObjectRef("Job", job.namespace, job.name) for job in jobs.values())}
         closed |= {gate.ref: gate for gate in namespace.gates if any(row.ref in causes for row in unmet(gate))}
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
@@ -224,7 +224,3 @@ def _read_all(namespace: Namespace, refs: Collection[ObjectRef], run: str) -> di
 
 def _waits_among(namespace: Namespace, job: PipelineJob, refs: Collection[ObjectRef]) -> dict[ObjectRef, Status]:
     return {wait: status for wait, status in _read_all(namespace, job.waits, job.run).items() if status.ref in refs}
-
-
-def _phase(status: Status) -> str | None:
-    return getattr(status, "phase", None)

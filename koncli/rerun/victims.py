@@ -13,6 +13,7 @@ from konductor_core.check.commands import steps_of
 from konductor_core.errors import Failed, Superseded, WaitTimeout
 from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
+from konductor_core.values import legacy
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod, moment_ms
 from konductor_core.work.attempts import called, exit_of, is_superseded
@@ -68,7 +69,7 @@ class History(NamedTuple):
             is_open = event.type in _OPENINGS
         epoch_ms = status.created_ms // 1000 * 1000  # as exact as the times of Kubernetes
         was_reopened = any(event.type == "reopened" for event in events)
-        return cls(epoch_ms, closed_ms, getattr(status, "phase", None) == "Failed", frozenset(waiters), was_reopened)
+        return cls(epoch_ms, closed_ms, status.phase == "Failed", frozenset(waiters), was_reopened)
 
 
 def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
@@ -100,7 +101,7 @@ def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None])
     commands = ([*each.get("command", ()), *each.get("args", ())] for each in containers if each["name"] in ended)
     steps = (step for words in commands for step in steps_of(words, job.namespace) if step.verb == "acquire")
     mutexes = (read(ref.parent) for step in steps for ref in step.objects if ref.kind == Kind.MUTEX)
-    return any(status and getattr(status.spec, "on_conflict", "Queue") != "Queue" for status in mutexes)
+    return any(isinstance(status, MutexStatus) and status.spec.on_conflict != "Queue" for status in mutexes)
 
 
 def _is_overtaken(job: PipelineJob, mutex: Status | None) -> bool:
@@ -123,14 +124,14 @@ def _last_failed_pods(pods: Sequence[KubePod]) -> list[KubePod]:
 
 def _pod_failed_in_wait(job: PipelineJob, pod: KubePod, wait: ObjectRef, history: History) -> bool:
     if {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ()):
-        return wait in job.annotated_waits and _is_about(pod.status.get("message"), wait)
+        return wait in job.annotated_waits and _is_about(pod.status.get("message") or "", wait)
     containers = {container["name"]: container for container in (*pod.init_containers, *pod.app_containers)}
     for state in (*pod.init_statuses, *pod.app_statuses):
         container, end = containers[state["name"]], state["state"].get("terminated", {})
         if not end.get("exitCode") or container.get("restartPolicy") == "Always":  # a sidecar fails no pod
             continue
         if container["name"].startswith("konductor-"):
-            return wait.id in container["args"] and _is_about(end.get("message"), wait)
+            return wait.id in container["args"] and _is_about(end.get("message") or "", wait)
         if not _calls_wait(container, wait):
             return False
         was_closed = moment_ms(end.get("startedAt")) >= history.closed_ms
@@ -142,7 +143,7 @@ def _reported_in_wait(job: PipelineJob, wait: ObjectRef, history: History, conta
     """Judge a deleted Job by the container and the exit code that the controller has reported."""
     if container.startswith(("konductor-wait-", "konductor-acquire")):
         return wait in job.annotated_waits
-    return wait not in job.annotated_waits and exit_code != 0 and history.explains(exit_code)
+    return wait not in job.annotated_waits and history.explains(exit_code)
 
 
 def _calls_wait(container: Json, wait: ObjectRef) -> bool:
@@ -150,8 +151,7 @@ def _calls_wait(container: Json, wait: ObjectRef) -> bool:
     return any(step.verb == "wait" and step.ref == wait for step in steps)
 
 
-def _is_about(message: str | None, wait: ObjectRef) -> bool:
+def _is_about(message: str, wait: ObjectRef) -> bool:
     """Tell if an error may be that of one wait. One container does several waits, and may acquire after them."""
-    error = re.split(r"(?m)^error: ", message or "")[-1]
-    named = re.search(r"\b(?:barrier|waitgroup|gate|once|semaphore|lease|mutex|rwmutex)/[-.a-z0-9]+", error)
-    return named is None or named[0] == wait.parent.id
+    named = legacy.object_in(legacy.last_error(message) or message)
+    return not named or f"{named}/".startswith(f"{wait.parent.id}/")

@@ -112,8 +112,7 @@ def fact_of(status: Status) -> Fact:
             never = frozenset({"Running", "Pending"} if status.phase == "Done" else ())
             return Fact(status.phase, frozenset({status.phase}), never=never)
         case _:
-            phase: str = status.to_dict()["phase"]
-            return Fact(phase, frozenset({phase}))
+            return Fact(status.phase, frozenset({status.phase}))
 
 
 def _barrier_fact(status: BarrierStatus) -> Fact:

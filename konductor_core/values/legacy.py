@@ -110,3 +110,19 @@ def blames(reason: str | None, participant: str) -> bool:
 def is_by_resource(detail: str | None) -> bool:
     """Tell if the stored detail of an event names a custom resource as the actor."""
     return (detail or "").startswith("by cr/")
+
+
+# A pod keeps the containers of the release that has injected it. Their termination message is what they have printed.
+
+
+def last_error(termination_message: str) -> str:
+    """Return the last error of one of Konductor's containers, with its hint; nothing if it has printed none."""
+    _, marker, error = f"\n{termination_message}".rpartition("\nerror: ")
+    return error.strip().replace("\nhint: ", "; ") if marker else ""
+
+
+def object_in(error: str) -> str:
+    """Return the object that such an error is about, with its key: `barrier/extract/2026-12-17`. Else nothing."""
+    kinds = "barrier|waitgroup|gate|once|semaphore|lease|mutex|rwmutex"
+    match = re.search(rf"\b(?:{kinds})/[-.a-z0-9]*[a-z0-9](?:/[^\s,;]*[^\s,;:.])?", error)
+    return match[0] if match else ""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -21,6 +20,7 @@ from konductor_core.pods.annotations import (
     WORK,
 )
 from konductor_core.pods.coordination import Coordination
+from konductor_core.values import legacy
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
 from konductor_core.values.participants import COPY, VARIABLES
@@ -34,7 +34,6 @@ __all__ = ["UNKNOWN", "ArrivalTarget", "Attempt", "Exit", "called", "coordinatio
 
 UNKNOWN: Final = "*"
 """The arrival ID of a command that takes it from a variable, or has none."""
-_OBJECT: Final = re.compile(r"\b(?:barrier|waitgroup|gate|once|semaphore|lease|mutex|rwmutex)/[^\s,;]*[^\s,;:.]")
 MESSAGE_LENGTH: Final = 600
 COMMAND_LENGTH: Final = 65_536
 """The longest command, in characters, that is searched for calls of koncli."""
@@ -145,8 +144,8 @@ class Attempt:
         """Return the objects in whose wait it may have failed, with its run. Only a closed one can have been that."""
         container, code, _, message = self.exit
         is_own, has_given_up = container.startswith("konductor-"), code in {WaitTimeout.exit_code, Failed.exit_code}
-        if has_given_up and is_own and (named := _OBJECT.search(message)):
-            return [named[0]]
+        if has_given_up and is_own and (named := legacy.object_in(message)):
+            return [named]
         waits: tuple[str, ...] = ()
         if is_past_deadline or self.stopped in {"DeadlineExceeded", "WaitFailed", "WaitTimedOut"}:
             waits = self.awaited if is_own or not container else ()
@@ -291,8 +290,7 @@ def exit_of(pod: KubePod) -> Exit:
     for each in (*pod.init_statuses, *pod.app_statuses):
         end = (each.get("state") or {}).get("terminated") or (each.get("lastState") or {}).get("terminated") or {}
         if end.get("exitCode") and (name := each["name"]) not in sidecars:
-            _, found, error = f"\n{end.get('message', '')}".rpartition("\nerror: ")
-            message = error.strip().replace("\nhint: ", "; ") if found and name.startswith("konductor-") else ""
+            message = legacy.last_error(end.get("message", "")) if name.startswith("konductor-") else ""
             return Exit(name, end["exitCode"], end.get("reason", ""), message[:MESSAGE_LENGTH])
     return Exit()
 
