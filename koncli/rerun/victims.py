@@ -15,7 +15,7 @@ from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
 from konductor_core.values import legacy
 from konductor_core.values.identity import Kind
-from konductor_core.values.kube_objects import KubePod, moment_ms
+from konductor_core.values.kube_objects import KubePod, command_of, moment_ms
 from konductor_core.work.attempts import called, exit_of, is_superseded
 from konductor_core.work.schedules import scheduled_time
 
@@ -97,8 +97,7 @@ def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None])
     if any(map(is_superseded, pods)) or re.match(f"Container {ACQUIRER} .* code {Superseded.exit_code} ", job.message):
         return True
     ended = {each.container for each in map(exit_of, pods) if each.code == Superseded.exit_code}
-    containers = job.template.app_containers
-    commands = ([*each.get("command", ()), *each.get("args", ())] for each in containers if each["name"] in ended)
+    commands = (command_of(container) for container in job.template.app_containers if container["name"] in ended)
     steps = (step for words in commands for step in steps_of(words, job.namespace) if step.verb == "acquire")
     mutexes = (read(ref.parent) for step in steps for ref in step.objects if ref.kind == Kind.MUTEX)
     return any(isinstance(status, MutexStatus) and status.spec.on_conflict != "Queue" for status in mutexes)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from konductor_core.values.shapes import Json, items, mapping, text
+from konductor_core.values.shapes import Json, items, mapping, named, text
 
 JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 """Annotation of the pods of an Indexed Job."""
@@ -29,6 +29,16 @@ def moment_ms(timestamp: str | None) -> int:
 def job_labels(name: str, uid: str) -> dict[str, str]:
     """Return the labels that the API server gives to a Job and its pods, unless the Job has `manualSelector`."""
     return {JOB_UID: uid, JOB_NAME: name, "controller-uid": uid, "job-name": name}
+
+
+def containers_of(spec: Json) -> list[Json]:
+    """Return all containers in the spec of a pod, in the order of their start. Raises `InvalidInput`."""
+    return [*named(spec, "initContainers", "spec."), *named(spec, "containers", "spec.")]
+
+
+def command_of(container: Json) -> tuple[str, ...]:
+    """Return the command of a container with its arguments, as far as they do not come from its image."""
+    return tuple(map(str, (*(container.get("command") or ()), *(container.get("args") or ()))))
 
 
 class JobId(NamedTuple):

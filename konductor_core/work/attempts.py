@@ -22,7 +22,7 @@ from konductor_core.pods.annotations import (
 from konductor_core.pods.coordination import Coordination
 from konductor_core.values import legacy
 from konductor_core.values.identity import ObjectRef
-from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
+from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, moment_ms
 from konductor_core.values.participants import COPY, VARIABLES
 
 if TYPE_CHECKING:
@@ -235,7 +235,7 @@ def _targets(asked: Coordination, pod: KubePod) -> tuple[ArrivalTarget, ...]:
 def called(spec: Mapping[str, Any], namespace: str) -> Iterator[Step]:
     """Yield the waits and arrivals that the commands of a pod make with koncli, where their object is certain."""
     for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
-        words = tuple(map(str, (*(container.get("command") or ()), *(container.get("args") or ()))))
+        words = command_of(container)
         is_copy = any(each.get("name") == COPY for each in container.get("env") or ())
         if not is_copy and sum(map(len, words)) <= COMMAND_LENGTH and any(PROGRAM in each for each in words):
             yield from _called(words, namespace)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.commands import unseen
 from konductor_core.errors import InvalidInput
@@ -11,15 +11,14 @@ from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDIN
 from konductor_core.pods.coordination import Coordination
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import GROUP, ObjectRef
-from konductor_core.values.kube_objects import ENDED_PHASES, KubePod
+from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of
 from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of
-from konductor_core.work.origins import origin_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from konductor_core.values.origins import Origin
     from konductor_core.values.shapes import Json
 
 SHORT_COMMAND: Final = 2_000
@@ -96,8 +95,6 @@ class Pod:
     other. `labelled` is true if the webhook has changed the pod, and false if a release before the label has.
     """
 
-    kind: ClassVar = "Pod"
-
     key: ObjectRef
     uid: str
     version: str
@@ -107,6 +104,7 @@ class Pod:
     job: str
     job_uid: str
     gates: tuple[str, ...]
+    origin: Origin
     connected_ms: int = 0
     created_ms: int = 0
     node: str = ""
@@ -115,7 +113,6 @@ class Pod:
     restarts: bool = False
     containers: Containers = field(default_factory=Containers)
     attempt: Attempt | None = None
-    origin: Origin | None = None
     failed_wait: Exit = field(default_factory=Exit)
     stamp: JobStamp = field(default_factory=JobStamp)
 
@@ -160,7 +157,7 @@ class Pod:
         """Return the pod in an answer of the API."""
         pod, attempt = KubePod(body), Attempt.of(body)
         return cls(
-            key=ObjectRef(cls.kind, pod.namespace, pod.name),
+            key=ObjectRef("Pod", pod.namespace, pod.name),
             uid=pod.uid,
             version=pod.version,
             phase=pod.phase,
@@ -177,7 +174,7 @@ class Pod:
             restarts=pod.may_restart,
             containers=Containers.of(pod),
             attempt=attempt,
-            origin=origin_of(pod, attempt),
+            origin=_origin(pod, attempt),
             failed_wait=_failed_wait(pod),
             stamp=_stamp(pod),
         )
@@ -187,7 +184,7 @@ def _failed_wait(pod: KubePod) -> Exit:
     """Return the failure of an init container that is Konductor's or runs koncli alone, whose exit codes are known."""
     found = exit_of(pod)
     for each in pod.init_containers if found.code else ():
-        words = [*(each.get("command") or ()), *(each.get("args") or ())]
+        words = command_of(each)
         line = " ".join(words)
         if each["name"] == found.container and (
             "konductor-sidecar" in words or ("koncli" in line and len(line) < SHORT_COMMAND and not unseen(words))
@@ -210,3 +207,26 @@ def _is_connected(pod: KubePod) -> bool:
         for container in (*pod.init_containers, *pod.app_containers)
         for variable in container.get("env") or []
     )
+
+
+def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
+    """Return the origin of a pod, which is an `attempt` if it arrives somewhere."""
+    kind, name = pod.controller.get("kind", ""), pod.controller.get("name", "")
+    if pod.job.name:
+        kind, name = "Job", pod.job.name
+    elif kind == "ReplicaSet" and (template_hash := pod.labels.get("pod-template-hash")):
+        kind, name = "Deployment", name.removesuffix(f"-{template_hash}")
+    elif kind not in {"Deployment", "ReplicaSet", "ReplicationController", "DaemonSet"}:
+        kind, name = "Pod", pod.name  # the pods of a StatefulSet or a workflow do not replace each other
+    return Origin(kind, name, pod.index, _chosen_arrivals(attempt) if attempt else (), pod.created_ms)
+
+
+def _chosen_arrivals(attempt: Attempt) -> tuple[str, ...]:
+    arrivals = set()
+    for target in attempt.targets:
+        if arrival_id := attempt.chosen_id(target):
+            ref = attempt.object_of(target)
+            # The run is the key only if the object is keyed, which the pod does not say.
+            in_run = ref._replace(key=ref.key or attempt.run)
+            arrivals |= {arrival_at(ref.id, arrival_id), arrival_at(in_run.id, arrival_id)}
+    return tuple(sorted(arrivals))

@@ -14,11 +14,8 @@ from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import origins
 from konductor_core.pods.annotations import LEASE_LOST
 from konductor_core.values.identity import Kind
-from konductor_core.values.kube_objects import KubePod
 from konductor_core.work import pods
-from konductor_core.work.attempts import Attempt
 from konductor_core.work.decisions import stop_after_loss
-from konductor_core.work.origins import origin_of
 from konductor_webhook.injection.containers import VOLUME_NAME
 
 if TYPE_CHECKING:
@@ -57,8 +54,7 @@ class LocalController:
 
     async def run(self, pod: Pod) -> None:
         """Schedule a pod, run it until it ends, and clean up after it."""
-        body = pod_body(pod)
-        origin = origin_of(KubePod(body), Attempt.of(body))
+        origin = pods.Pod.of(pod_body(pod)).origin
         with suppress(KonductorError):  # explanations then guess its Job
             await self._k.driver.run(origins.publish(pod.identity.namespace, {pod.name: origin}))
         await self.arrivals.report([pod])

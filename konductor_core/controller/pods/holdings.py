@@ -63,15 +63,12 @@ class Holdings:
     def __iter__(self) -> Iterator[Holding]:
         return (each for held in self._by_key.values() for each in held)
 
-    def __contains__(self, holding: Holding) -> bool:
-        return holding in self._by_key.get(holding.key, ())
-
     def of(self, pod: ObjectRef) -> tuple[Holding, ...]:
         """Return what pods of this name hold and wait for."""
         return tuple(self._by_pod.get(pod, ()))
 
-    def update(self, key: ObjectRef, status: Status | None) -> tuple[frozenset[Holding], frozenset[Holding]]:
-        """Apply a snapshot, or None for a deleted object; return the new and the ended holdings.
+    def update(self, key: ObjectRef, status: Status | None) -> frozenset[Holding]:
+        """Apply a snapshot, or None for a deleted object; return the new holdings.
 
         A snapshot that does not list all holders ends nothing.
         """
@@ -89,7 +86,7 @@ class Holdings:
             self._by_key[key] = after
         else:
             self._by_key.pop(key, None)
-        return after - before, before - after
+        return after - before
 
     def _found(self, key: ObjectRef, status: PermitStatus) -> frozenset[Holding]:
         leases = {

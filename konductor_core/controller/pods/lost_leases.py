@@ -12,12 +12,10 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
+from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.pods.stopping import stop_pod
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition.leases import pod_of_loss, reason_of_loss
 from konductor_core.flows.reading.obstacles import printable
-from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import LEASE_LOST, Annotation
 from konductor_core.work.decisions import stop_after_loss
@@ -67,9 +65,7 @@ class LostLeases:
         self._nodes = nodes
         self._api = api
         self._notices = notices
-        self._queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._work, workers=4, group=attrgetter("namespace"), outages=(Unavailable, ApiUnavailable)
-        )
+        self._queue = pod_queue(self._work, workers=4)
         self._held: defaultdict[str, dict[ObjectRef, _Lease]] = defaultdict(dict)
         """The leases of each pod by its uid."""
         self._objects: defaultdict[ObjectRef, _Object] = defaultdict(_Object)

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Failed, InvalidInput, Superseded, Unavailable, WaitTimeout, WouldBlock
+from konductor_core.controller.pods.pod_queue import pod_queue
+from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout, WouldBlock
 from konductor_core.pods.annotations import ARRIVES
 
 if TYPE_CHECKING:
@@ -31,9 +30,7 @@ class PodFailures:
     def __init__(self, view: View, notices: Notices) -> None:
         self._view = view
         self._notices = notices
-        self._queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._work, workers=2, group=attrgetter("namespace"), outages=(Unavailable,)
-        )
+        self._queue = pod_queue(self._work, workers=2)
         self._due: dict[ObjectRef, tuple[Pod, str, str]] = {}
         self._active = False
         view.pods.listeners.append(self._pod_changed)

@@ -210,8 +210,8 @@ class PodPermits:
             await self._store.run(parked.cancel(request, "abandoned"))
             left.remove(request)
         now = self._now()
-        asking = sorted((each for each in askers.values() if _asks(each) and each.due <= now), key=_order)
-        for asker in asking[:CALLS_AT_ONCE]:
+        asking = [asker for asker in askers.values() if _asks(asker) and asker.due <= now]
+        for asker in sorted(asking, key=lambda asker: asker.order)[:CALLS_AT_ONCE]:
             await self._ask(asker)
         beating = [each for each in askers.values() if not _asks(each)]
         if any(each.due <= now for each in beating):
@@ -384,7 +384,3 @@ def _asker_for(pod: Pod, installation: str) -> _Asker | None:
 def _asks(asker: _Asker) -> bool:
     """Tell if Redis has no request of the pod."""
     return asker.state == Code.ABSENT
-
-
-def _order(asker: _Asker) -> tuple[int, int, str]:
-    return asker.order

@@ -10,16 +10,15 @@ import asyncio
 import logging
 from contextlib import suppress
 from dataclasses import dataclass, field
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.pod_permits import TAKEN, PodPermits
+from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.watches.view import Pod
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import InvalidInput, Unavailable
+from konductor_core.errors import InvalidInput
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.kube_client import ApiUnavailable, Conflict, Missing
+from konductor_core.kube_client import Conflict, Missing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.storage.reply_codes import Code
@@ -79,9 +78,7 @@ class SchedulingGates:
         self._store = store
         self._notices = notices
         self._waited = waited
-        self._queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._work, workers=8, spacing=0.02, group=attrgetter("namespace"), outages=(Unavailable, ApiUnavailable)
-        )
+        self._queue = pod_queue(self._work, workers=8, spacing=0.02)
         self.permits = PodPermits(view, api, store, notices, self._queue.add, nodes=nodes)
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
         self._phases: dict[ObjectRef, tuple[str, int | None]] = {}

@@ -5,14 +5,11 @@ They have their grace period, and keep the lease until they have ended.
 
 from __future__ import annotations
 
-from operator import attrgetter
 from typing import TYPE_CHECKING
 
+from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.pods.stopping import stop_pod
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Unavailable
 from konductor_core.flows.reading.obstacles import printable
-from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import MutexStatus
 from konductor_core.values.identity import ObjectRef
 from konductor_core.work.decisions import stop_if_superseded
@@ -33,9 +30,7 @@ class SupersededPods:
         self._view = view
         self._api = api
         self._notices = notices
-        self._queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._work, workers=4, group=attrgetter("namespace"), outages=(Unavailable, ApiUnavailable)
-        )
+        self._queue = pod_queue(self._work, workers=4)
         self._due: dict[ObjectRef, MutexStatus] = {}
         """The mutex that asks each pod to stop."""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.gates.facts import FACTS
@@ -111,11 +111,6 @@ class Workload:
     version: str
     fact: Fact
 
-    @property
-    def kind(self) -> str:
-        """`Job`, `Deployment` or `Pod`."""
-        return self.key.kind
-
     @classmethod
     def of(cls, kind: str, body: Mapping[str, Any]) -> Workload:
         """Return the workload in an answer of the API."""
@@ -131,8 +126,6 @@ class Namespace:
     `gates_from` is the annotation that lists the namespaces whose gates may refer to this one, or None without it.
     `shared_with` is the one that invites other namespaces, the `guests`, to use its objects.
     """
-
-    kind: ClassVar = "Namespace"
 
     key: str
     uid: str

@@ -9,7 +9,7 @@ from konductor_core.pods.annotations import ARRIVES, RUN_DIRECTORY, Annotation
 from konductor_core.values.amounts import mode_of
 from konductor_core.values.durations import SECOND, to_text
 from konductor_core.values.identity import Kind
-from konductor_core.values.kube_objects import KubePod
+from konductor_core.values.kube_objects import KubePod, containers_of
 from konductor_core.values.shapes import items, mapping, named, words
 from konductor_webhook.injection.containers import VOLUME_NAME
 
@@ -74,7 +74,7 @@ def _windows_field(spec: Json) -> str | None:
         return "spec.affinity.nodeAffinity"
     if _has_windows_options(spec, "spec."):
         return f"spec.{_WINDOWS_OPTIONS}"
-    containers = [*named(spec, "initContainers", "spec."), *named(spec, "containers", "spec.")]
+    containers = containers_of(spec)
     return next((f"{each['name']}'s {_WINDOWS_OPTIONS}" for each in containers if _has_windows_options(each)), None)
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import Annotation
+from konductor_core.values.kube_objects import containers_of
 from konductor_core.values.quantities import RESOURCE_NAMES, Amount, milli
 from konductor_core.values.shapes import items, mapping, named
 
@@ -133,16 +134,15 @@ def enough_memory(amounts: Iterable[Amount], limits: Limits) -> tuple[tuple[Amou
 def starved(spec: Json) -> list[str]:
     """Return a warning for each container whose command names koncli, and whose memory limit is too low for that."""
     warnings = []
-    for key in ("initContainers", "containers"):
-        for container in named(spec, key, "spec."):
-            resources = container.get("resources")
-            limits = resources.get("limits") if isinstance(resources, Mapping) else None
-            limit = limits.get("memory") if isinstance(limits, Mapping) else None
-            if limit and 0 < size_of(limit) < size_of(KONCLI_MEMORY):
-                program = str([container.get(field) for field in ("image", "command", "args")])
-                if "koncli" in program:
-                    text = f"container {container['name']} has a memory limit of {limit}"
-                    warnings.append(f"{text}, and koncli needs {KONCLI_MEMORY}: raise the limit")
+    for container in containers_of(spec):
+        resources = container.get("resources")
+        limits = resources.get("limits") if isinstance(resources, Mapping) else None
+        limit = limits.get("memory") if isinstance(limits, Mapping) else None
+        if limit and 0 < size_of(limit) < size_of(KONCLI_MEMORY):
+            program = str([container.get(field) for field in ("image", "command", "args")])
+            if "koncli" in program:
+                text = f"container {container['name']} has a memory limit of {limit}"
+                warnings.append(f"{text}, and koncli needs {KONCLI_MEMORY}: raise the limit")
     return warnings
 
 
@@ -176,8 +176,8 @@ def _clamped(amount: str, limits: Limits, name: str) -> str:
 
 def problems(before: Json, after: Json, limits: Limits) -> Iterator[str]:
     """Yield why the namespace would refuse a pod with Konductor's containers that it takes without. Both are specs."""
-    own = {each["name"] for each in _containers(before)}
-    added = [each for each in _containers(after) if each["name"] not in own]
+    own = {each["name"] for each in containers_of(before)}
+    added = [each for each in containers_of(after) if each["name"] not in own]
     if not added or mapping(after, "resources", "spec."):
         return
     for total in limits.totals:
@@ -192,10 +192,6 @@ def problems(before: Json, after: Json, limits: Limits) -> Iterator[str]:
                 f"with Konductor's containers a pod asks for more {total.part}.{name} than {total.source} allows, "
                 f"{total.most}: lower that in {Annotation.RESOURCES}"
             )
-
-
-def _containers(spec: Json) -> list[Json]:
-    return [*named(spec, "initContainers", "spec."), *named(spec, "containers", "spec.")]
 
 
 def _of(container: Json, total: Total) -> int:

@@ -39,22 +39,24 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class Template:
-    """The path of a kind's pod template, and that of the spec which controls the number of pods."""
+    """The path of the spec that has a kind's pod template, and controls the number of pods."""
 
     kind: str
-    template: tuple[str, ...]
     maker: tuple[str, ...] = ("spec",)
+
+    @property
+    def template(self) -> tuple[str, ...]:
+        """The path of the pod template."""
+        return (*self.maker, "template")
 
 
 TEMPLATES: Final = {
-    ("apps", "Deployment"): Template("Deployment", ("spec", "template")),
-    ("apps", "StatefulSet"): Template("StatefulSet", ("spec", "template")),
-    ("apps", "DaemonSet"): Template("DaemonSet", ("spec", "template")),
-    ("apps", "ReplicaSet"): Template("ReplicaSet", ("spec", "template")),
-    ("batch", "Job"): Template("Job", ("spec", "template")),
-    ("batch", "CronJob"): Template(
-        "CronJob", ("spec", "jobTemplate", "spec", "template"), ("spec", "jobTemplate", "spec")
-    ),
+    ("apps", "Deployment"): Template("Deployment"),
+    ("apps", "StatefulSet"): Template("StatefulSet"),
+    ("apps", "DaemonSet"): Template("DaemonSet"),
+    ("apps", "ReplicaSet"): Template("ReplicaSet"),
+    ("batch", "Job"): Template("Job"),
+    ("batch", "CronJob"): Template("CronJob", ("spec", "jobTemplate", "spec")),
 }
 """Workloads by (group, kind)."""
 
