@@ -150,7 +150,7 @@ def _run(app: App, documents: Documents, options: Options, view: str) -> int:
         outcome = await runner.run()
         if app.out.mode in ("json", "yaml"):
             statuses = runner.objects.statuses.values() if runner.objects else ()
-            app.out.show(lambda: document(outcome, runner.workload, statuses, runner.took), lambda: "", ())
+            app.out.show(lambda: document(outcome, runner.cluster, statuses, runner.took), lambda: "", ())
         runner.view.say(f"{outcome.text}; exit code {outcome.code}", is_failure=outcome.is_failure)
         return outcome.code
 

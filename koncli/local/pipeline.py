@@ -35,7 +35,7 @@ class Failure:
     pod: Pod | None
 
 
-class Workload:
+class LocalCluster:
     """The Jobs, Deployments, Pods and their like of a run, all started together as `kubectl apply` does."""
 
     def __init__(

@@ -24,7 +24,7 @@ from koncli.local.display.view import UNREAD, Outcome, completed, failed, interr
 from koncli.local.embedded import EmbeddedServer
 from koncli.local.manifests.checks import check_mounts
 from koncli.local.manifests.names import hosts_file
-from koncli.local.pipeline import Workload
+from koncli.local.pipeline import LocalCluster
 from koncli.local.pods.host import Host
 from koncli.local.pods.volumes import Volumes, run_folder, written_paths
 from konductor_core import AsyncKonductor, Konductor
@@ -69,7 +69,7 @@ class Runner:
         self.options = options
         self.view = view
         view.namespaces = documents.namespaces
-        self.workload: Workload | None = None
+        self.cluster: LocalCluster | None = None
         self.objects: RunObjects | None = None
         self._gates: GateLoop | None = None
         self._standstill: Standstill | None = None
@@ -127,8 +127,8 @@ class Runner:
 
     def changed(self) -> None:
         """Update everything that depends on the state of pods."""
-        if self.workload is not None:
-            self.workload.wake()
+        if self.cluster is not None:
+            self.cluster.wake()
         if self._gates is not None:
             self._gates.wake()
         if self._standstill is not None:
@@ -189,43 +189,43 @@ class Runner:
         guests = GuestLists(k, self.documents.namespaces.declared if self.options.settings is None else {})
         await guests.note()
         controller = LocalController(k, objects, self.say, lambda: self._outcome is not None, keep=keep)
-        self.workload = workload = Workload(self.documents, hosts, self, controller.run, controller.arrivals.report)
-        controller.arrivals.jobs = workload.jobs
-        self._gates = gates = GateLoop(k, workload, objects.existing)
-        self._standstill = Standstill(k, lambda: workload.pods, self.say, self.documents.namespaces.names[1:])
+        self.cluster = cluster = LocalCluster(self.documents, hosts, self, controller.run, controller.arrivals.report)
+        controller.arrivals.jobs = cluster.jobs
+        self._gates = gates = GateLoop(k, cluster, objects.existing)
+        self._standstill = Standstill(k, lambda: cluster.pods, self.say, self.documents.namespaces.names[1:])
         loop = asyncio.get_running_loop()
         self._origin = time.monotonic()
-        self.view.start(lambda: workload.pods, objects.statuses)
+        self.view.start(lambda: cluster.pods, objects.statuses)
         objects.follow(lambda *change: _call(loop, self.view.object_changed, *change), lambda: _call(loop, gates.wake))
         conflicts = {getattr(each.spec, "on_conflict", "") for each in objects.statuses.values()}
-        holds = HoldLoop(k, workload, self.say, replacing="Replace" in conflicts or self.options.settings is not None)
+        holds = HoldLoop(k, cluster, self.say, replacing="Replace" in conflicts or self.options.settings is not None)
         background = [asyncio.create_task(each) for each in (self._tick(), gates.run(), guests.run(), holds.run())]
         try:
-            outcome = await self._until_over(workload, self._standstill)
-            left = workload.unfinished() + ([] if self.options.settings else ["the embedded server"])
+            outcome = await self._until_over(cluster, self._standstill)
+            left = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
             if self.options.stay and self._outcome is None and left:
                 outcome = await self._stay(outcome, left)
             elif outcome.code != 0:
                 self.view.say(outcome.text, is_failure=outcome.is_failure)
-            if unfinished := workload.unfinished():
+            if unfinished := cluster.unfinished():
                 self.say(f"stopping {', '.join(unfinished)}")
-            await workload.stop("the run is over")
+            await cluster.stop("the run is over")
             with contextlib.suppress(Unavailable):  # the TTL ends them
                 await holds.tend(is_over=True)
             if self._outcome is None:
                 await asyncio.to_thread(objects.refresh)
         except BaseException:
-            await workload.kill()
+            await cluster.kill()
             raise
         finally:
             for task in background:
                 task.cancel()
             self.view.stop()
-        self.view.timeline(workload.pods, self._origin)
+        self.view.timeline(cluster.pods, self._origin)
         return outcome
 
-    async def _until_over(self, workload: Workload, standstill: Standstill) -> Outcome:
-        running = asyncio.create_task(workload.run())
+    async def _until_over(self, cluster: LocalCluster, standstill: Standstill) -> Outcome:
+        running = asyncio.create_task(cluster.run())
         over = asyncio.create_task(self._over.wait())
         timeout = None if self.options.timeout_ms is None else self.options.timeout_ms / 1000
         watching = asyncio.create_task(standstill.run())
@@ -234,12 +234,12 @@ class Runner:
         watching.cancel()
         if running.done():
             running.result()
-            return completed(workload, self.took) if workload.failure is None else failed(workload.failure)
+            return completed(cluster, self.took) if cluster.failure is None else failed(cluster.failure)
         running.cancel()
         if over.done() and not over.cancelled():
             return self._outcome or UNREAD
         await standstill.explain("when the time was over")
-        return timed_out(self.options.timeout_ms or 0, workload.unfinished())
+        return timed_out(self.options.timeout_ms or 0, cluster.unfinished())
 
     async def _stay(self, outcome: Outcome, left: list[str]) -> Outcome:
         """Leave everything in `left` running until a signal, which does not change the outcome."""
@@ -273,7 +273,7 @@ class Runner:
         self._end_with(Outcome(Unavailable.exit_code, f"the embedded server has ended: {ended}"))
 
     def _ended_jobs(self) -> dict[ObjectRef, str]:
-        jobs = self.workload.jobs if self.workload else ()
+        jobs = self.cluster.jobs if self.cluster else ()
         return {ObjectRef("Job", job.spec.pod.namespace, job.name): job.phase for job in jobs if job.phase}
 
     async def _tick(self) -> None:
@@ -284,8 +284,8 @@ class Runner:
     def _on_signal(self, number: int) -> None:
         if self._signals == 0:
             self._end_with(interrupted(number))
-        elif self._signals == 1 and self.workload is not None:
-            self._spawn(self.workload.kill())
+        elif self._signals == 1 and self.cluster is not None:
+            self._spawn(self.cluster.kill())
         else:
             os._exit(128 + number)  # the containers end when their pipes close
         self._signals += 1

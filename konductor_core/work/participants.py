@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.work.attempts import ArrivalTarget, Attempt
     from konductor_core.work.jobs import Job
 
-__all__ = ["Entry", "Workload"]
+__all__ = ["Entry", "EntryGroup"]
 
 LONGEST_PREFIX: Final = 57
 """The longest name of a Job that the generated names of its pods contain whole."""
@@ -70,7 +70,7 @@ class Entry(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Workload:
+class EntryGroup:
     """A Job, or a pod without one, at one object. `entries` has its pods, the oldest first, and the Job's templates."""
 
     job: Job | None

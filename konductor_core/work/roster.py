@@ -16,7 +16,7 @@ from konductor_core.values.durations import SECOND
 from konductor_core.values.participants import Participant
 from konductor_core.work.attempts import UNKNOWN
 from konductor_core.work.outcomes import Outcome, has_ended, outcome_of
-from konductor_core.work.participants import Entry, Workload
+from konductor_core.work.participants import Entry, EntryGroup
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping, Sequence
@@ -59,9 +59,9 @@ def roster(
     entries = defaultdict(list)
     for pod, target in sorted(pods, key=lambda pair: (pair[0].created_ms, pair[0].ended_ms)):
         entries[pod.job_uid or pod.uid].append(Entry.of(pod, target, jobs.get(pod.job_uid)))
-    workloads = [Workload(jobs.get(uid), own) for uid, own in entries.items()]
-    workloads.sort(key=lambda each: (each.created_ms, not (each.job or each.model.pod).gone))
-    return _merged([_Count(workload, times, settled).roster for workload in workloads])
+    groups = [EntryGroup(jobs.get(uid), own) for uid, own in entries.items()]
+    groups.sort(key=lambda each: (each.created_ms, not (each.job or each.model.pod).gone))
+    return _merged([_Count(group, times, settled).roster for group in groups])
 
 
 def _merged(parts: Sequence[Roster]) -> Roster:
@@ -98,16 +98,16 @@ def work_of(entry: Entry) -> str:
 class _Count:
     """Makes the `roster` of one Job, or of one pod without a Job."""
 
-    def __init__(self, workload: Workload, times: Times, settled: Container[str]) -> None:
+    def __init__(self, group: EntryGroup, times: Times, settled: Container[str]) -> None:
         self.roster = Roster()
-        self._workload, self._job, self._times = workload, workload.job, times
-        self._pods = [entry.pod for entry in workload.pods]
-        self._on_completion = workload.arrives_on_completion
+        self._group, self._job, self._times = group, group.job, times
+        self._pods = [entry.pod for entry in group.pods]
+        self._on_completion = group.arrives_on_completion
         self._has_ended = self._job is not None and has_ended(self._job, self._pods, times.now_ms)
-        self._is_unsettled = self._has_ended and workload.model.pod.job_uid not in settled
-        self._began_in_cycle = workload.created_ms >= times.cycle_ms // SECOND * SECOND
+        self._is_unsettled = self._has_ended and group.model.pod.job_uid not in settled
+        self._began_in_cycle = group.created_ms >= times.cycle_ms // SECOND * SECOND
         """If it did not, pods that are gone may have arrived in an earlier cycle."""
-        if self._job is not None and workload.model.participant.pool:
+        if self._job is not None and group.model.participant.pool:
             self._count_non_indexed(self._job)
         else:
             self._count_participants()
@@ -119,7 +119,7 @@ class _Count:
         job, epoch_ms = self._job, self._times.epoch_ms
         if job is not None and job.is_deleted and job.created_ms < epoch_ms:
             epoch_ms += SECOND
-        return not 0 < (job or self._workload.model.pod).ended_ms < epoch_ms
+        return not 0 < (job or self._group.model.pod).ended_ms < epoch_ms
 
     def _outcome(self, entries: list[Entry]) -> Outcome:
         """Decide about the participant of these pods, and note those of them that arrive or have left."""
@@ -136,7 +136,7 @@ class _Count:
         """Count a pod without a Job, a Job of one pod, or each index."""
         job, roster = self._job, self.roster
         running, failed = list[Entry](), list[Entry]()
-        for entries in self._workload.by_participant().values():
+        for entries in self._group.by_participant().values():
             outcome, last = self._outcome(entries), entries[-1]
             is_over = all(entry.pod.is_over for entry in entries)
             if outcome is Outcome.SUCCEEDED:
@@ -148,12 +148,12 @@ class _Count:
             elif job or not is_over:
                 running.append(last)
         succeeded = len(roster.done)
-        for entry in islice(self._workload.without_pods(with_completed=False), EXPECTED):
+        for entry in islice(self._group.without_pods(with_completed=False), EXPECTED):
             outcome = outcome_of((), job, entry.pod.index, self._times.now_ms)
             if outcome is not Outcome.SUCCEEDED and not (self._on_completion and self._has_ended):
                 (running if outcome is Outcome.RUNNING or self._on_completion else failed).append(entry)
         further = 0
-        if job and self._workload.model.pod.index and not job.by_index and len(running) + len(failed) >= EXPECTED:
+        if job and self._group.model.pod.index and not job.by_index and len(running) + len(failed) >= EXPECTED:
             further = max(0, job.size - max(job.succeeded, succeeded) - len(running) - len(failed))
         self._list_running(running, 0 if self._has_ended else further)
         self._list_failed(failed, further if self._has_ended and not self._on_completion else 0)
@@ -162,12 +162,12 @@ class _Count:
 
     def _count_without_pods(self, job: Job) -> None:
         """Count the participants of an ended Job of which no pod is known."""
-        workload = self._workload
-        is_trusted = workload.is_status_enough or self._on_completion
-        if not workload.model.is_by_controller or (is_trusted and not self._is_unsettled):
+        group = self._group
+        is_trusted = group.is_status_enough or self._on_completion
+        if not group.model.is_by_controller or (is_trusted and not self._is_unsettled):
             return
         arrivals = []
-        for entry in workload.without_pods(with_completed=True):
+        for entry in group.without_pods(with_completed=True):
             is_counted = job.counts((), entry.pod.index)
             if is_trusted and (self._began_in_cycle if is_counted else self._on_completion):
                 arrivals.append(self._ended(entry))
@@ -178,8 +178,8 @@ class _Count:
 
     def _count_non_indexed(self, job: Job) -> None:
         """Count a Job whose pods cannot be told apart. It is one participant that owes several arrivals."""
-        roster, workload = self.roster, self._workload
-        model, pods = workload.model, workload.pods
+        roster, group = self.roster, self._group
+        model, pods = group.model, group.pods
         others = [entry for entry in pods if self._outcome([entry]) is not Outcome.SUCCEEDED]
         active = [entry for entry in others if not entry.pod.is_over]
         false = sum(pod.is_false_success and (pod.finished or job.counts([pod], "")) for pod in self._pods)
@@ -194,15 +194,15 @@ class _Count:
         owed = job.size - succeeded
         if owed > 0 and not self._on_completion:
             cause = min(others or [model], key=_causes_first).pod
-            self._list_failure(cause if others else workload.stand_in(), participant, owed, job.size)
+            self._list_failure(cause if others else group.stand_in(), participant, owed, job.size)
         due = max(job.size, succeeded) if self._on_completion else succeeded
         if due <= len(roster.done) or not model.is_by_controller or not self._began_in_cycle:
             return
-        if not (workload.is_status_enough or self._on_completion):
+        if not (group.is_status_enough or self._on_completion):
             if owed <= 0:
                 self._list_unconfirmed(participant, due - len(roster.done), due)
         elif self._is_unsettled:
-            pod = self._ended(model._replace(pod=workload.stand_in())).pod
+            pod = self._ended(model._replace(pod=group.stand_in())).pod
             numbered = (f"{job.uid}/{number}" for number in range(due))
             participants = (Participant(each, job.name, f"{job.uid}/status", participant.id) for each in numbered)
             roster.by_status[job.uid] = [Entry(pod, model.target, each) for each in participants]
@@ -215,7 +215,7 @@ class _Count:
     def _note_repeat(self, entry: Entry, participant: Participant) -> None:
         """Note an attempt that has not succeeded, unless another pod of the same Job has done its work."""
         if entry.withdraws_earlier and participant.id not in self.roster.repeats:
-            self.roster.repeats[participant.id] = Repeat(participant.id, participant.uid, self._workload.created_ms)
+            self.roster.repeats[participant.id] = Repeat(participant.id, participant.uid, self._group.created_ms)
 
     def _list_running(self, entries: list[Entry], further: int, *, repeats: bool = True) -> None:
         self.roster.unlisted += further + sum(entry.target.arrival == UNKNOWN for entry in entries)
@@ -242,13 +242,13 @@ class _Count:
         """List a failure. What a complete Job has left undone is none if the object has opened without it."""
         job = self._job
         if job is None or job.outcome != "Complete" or self._began_in_cycle or pod.is_false_success:
-            failure = self._workload.failure(pod, participant, lost)
+            failure = self._group.failure(pod, participant, lost)
             owes, is_final = (owes, not job.is_controlled) if job else (0, True)
             self.roster.expected[participant.id] = Expected(participant.id, participant.name, failure, owes, is_final)
 
     def _list_unconfirmed(self, participant: Participant, lost: int, owes: int) -> None:
         """List work that the Job counts as done, and whose pods nobody has seen. It fails no object."""
-        failure = self._workload.failure(self._workload.stand_in(), participant, lost)
+        failure = self._group.failure(self._group.stand_in(), participant, lost)
         reason = f"job/{failure.job} counts it as done, but its pod is gone and no controller saw how it ended"
         self.roster.expected[participant.id] = Expected(
             participant.id, participant.name, replace(failure, reason=reason), owes, is_final=False

@@ -21,7 +21,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from koncli.local.pipeline import Workload
+    from koncli.local.pipeline import LocalCluster
     from konductor_core import AsyncKonductor
     from konductor_core.models import Status
 
@@ -35,9 +35,9 @@ class GateLoop:
     Those of a custom resource belong to a controller, and those in `existing` must not change.
     """
 
-    def __init__(self, k: AsyncKonductor, workload: Workload, existing: Collection[ObjectRef]) -> None:
+    def __init__(self, k: AsyncKonductor, cluster: LocalCluster, existing: Collection[ObjectRef]) -> None:
         self._k = k
-        self._workload = workload
+        self._cluster = cluster
         self._existing = existing
         self._wake = asyncio.Event()
         self._due_ms = HEARTBEAT
@@ -52,7 +52,7 @@ class GateLoop:
             self._wake.clear()
             self._due_ms = HEARTBEAT
             try:
-                for namespace in self._workload.namespaces.names:
+                for namespace in self._cluster.namespaces.names:
                     for kind, name in await self._k.in_namespace(namespace).objects(Kind.GATE):
                         if (gate := ObjectRef(kind, namespace, name)) not in self._existing:
                             await self._evaluate(gate)
@@ -89,7 +89,7 @@ class GateLoop:
                 return None
             except InvalidInput as error:  # the object is not keyed
                 return Fact(str(error))
-        body = _body(self._workload, reference)
+        body = _body(self._cluster, reference)
         return None if body is None else FACTS[reference.kind](body)
 
     async def _read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status
@@ -101,15 +101,15 @@ class GateLoop:
         return status
 
 
-def _body(workload: Workload, reference: ObjectRef) -> Mapping[str, Any] | None:
+def _body(cluster: LocalCluster, reference: ObjectRef) -> Mapping[str, Any] | None:
     """Return a Job, Deployment or Pod of the run as the API server would, with the fields that gates read."""
     named = reference.namespace, reference.name
     if reference.kind == "Job":
-        return next((job_body(each) for each in workload.jobs if (each.spec.pod.namespace, each.name) == named), None)
+        return next((job_body(each) for each in cluster.jobs if (each.spec.pod.namespace, each.name) == named), None)
     if reference.kind == "Deployment":
-        deployments = (each for each in workload.replicas if each.spec.kind == "Deployment")
+        deployments = (each for each in cluster.replicas if each.spec.kind == "Deployment")
         return next(
             (deployment_body(each) for each in deployments if (each.spec.pod.namespace, each.name) == named), None
         )
-    pod = next((each for each in workload.pods if (each.spec.namespace, each.name) == named), None)
-    return None if pod is None else pod_body(pod, is_bare=pod in workload.bare)
+    pod = next((each for each in cluster.pods if (each.spec.namespace, each.name) == named), None)
+    return None if pod is None else pod_body(pod, is_bare=pod in cluster.bare)

@@ -19,7 +19,7 @@ from konductor_core.work import decisions, jobs, pods
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from koncli.local.pipeline import Workload
+    from koncli.local.pipeline import LocalCluster
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
     from konductor_core.flows.holds import TendedHold, Verdict
@@ -30,9 +30,11 @@ _INTERVAL_S: Final = 0.25
 class HoldLoop:
     """Looks at the holds and the holders of a run. `replacing` tells if any mutex may have `Replace`."""
 
-    def __init__(self, k: AsyncKonductor, workload: Workload, say: Callable[[str], None], *, replacing: bool) -> None:
+    def __init__(
+        self, k: AsyncKonductor, cluster: LocalCluster, say: Callable[[str], None], *, replacing: bool
+    ) -> None:
         self._k = k
-        self._workload = workload
+        self._cluster = cluster
         self._say = say
         self._replacing = replacing
         self._known: dict[str, dict[str, TendedHold]] = {}
@@ -49,7 +51,7 @@ class HoldLoop:
 
     async def tend(self, *, is_over: bool = False) -> None:
         """Renew the holds of the run's pods, or end them. All of them end if the run `is_over`."""
-        asking = [pod for pod in self._workload.pods if pod.spec.coordination.hold_until]
+        asking = [pod for pod in self._cluster.pods if pod.spec.coordination.hold_until]
         homes = {pod.identity.namespace for pod in asking}
         for namespace in {pod.spec.coordination.acquire_namespace or pod.identity.namespace for pod in asking}:
             known = self._known.setdefault(namespace, {})
@@ -64,19 +66,19 @@ class HoldLoop:
     def _is_ours(self, end: HoldEnd, asking: Sequence[Pod]) -> bool:
         """Tell if a hold is one of this run. An external Redis may have others."""
         if end.uid:
-            return any(job.spec.uid.startswith(end.uid) for job in self._workload.jobs)
+            return any(job.spec.uid.startswith(end.uid) for job in self._cluster.jobs)
         return any(pod.spec.coordination.hold_holder("", "") == end.ref.id for pod in asking)
 
     async def _judge(self, hold: TendedHold, end: HoldEnd) -> Verdict:
         if not end.uid:
             return await self._k.driver.run(holds.judge_barrier(hold, end.ref))
-        running = (jobs.Job.of(job_body(job)) for job in self._workload.jobs if job.ended is None)
+        running = (jobs.Job.of(job_body(job)) for job in self._cluster.jobs if job.ended is None)
         return "keep" if any(decisions.keeps_hold(job, end) for job in running) else "end"
 
     async def _judge_holders(self) -> None:
         """Delete the pods that are superseded, and those that keep permits from others and cannot start."""
         statuses: dict[ObjectRef, PermitStatus] = {}
-        for pod in [pod for pod in self._workload.pods if pod.spec.coordination.acquires and not pod.stopping]:
+        for pod in [pod for pod in self._cluster.pods if pod.spec.coordination.acquires and not pod.stopping]:
             seen, now = pods.Pod.of(pod_body(pod)), asyncio.get_running_loop().time()
             for ref in set(seen.acquires) - statuses.keys():
                 if seen.containers.stuck or (self._replacing and ref.kind is Kind.MUTEX):

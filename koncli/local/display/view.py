@@ -23,7 +23,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from koncli.local.pipeline import Failure, Workload
+    from koncli.local.pipeline import Failure, LocalCluster
     from koncli.local.pods.pod import ContainerRun, Pod
     from koncli.local.pods.podspec import PodSpec
     from koncli.local.workloads.jobs import Job
@@ -207,12 +207,12 @@ class Outcome:
 UNREAD = Outcome(1, "the output is no longer read")
 
 
-def completed(workload: Workload, took: float) -> Outcome:
+def completed(cluster: LocalCluster, took: float) -> Outcome:
     """Return the outcome of a complete run."""
-    parts = [_count(len(workload.jobs), "job")] if workload.jobs else []
-    kinds = Counter(each.spec.kind.lower() for each in workload.replicas)
+    parts = [_count(len(cluster.jobs), "job")] if cluster.jobs else []
+    kinds = Counter(each.spec.kind.lower() for each in cluster.replicas)
     parts += [_count(number, kind) for kind, number in kinds.items()]
-    parts.append(_count(len(workload.pods), "pod"))
+    parts.append(_count(len(cluster.pods), "pod"))
     return Outcome(0, f"complete: {', '.join(parts)} in {seconds(took)}")
 
 
@@ -239,12 +239,14 @@ def interrupted(number: int) -> Outcome:
     return Outcome(128 + number, f"interrupted by {signal.Signals(number).name}")
 
 
-def document(outcome: Outcome, workload: Workload | None, statuses: Iterable[Status], took: float) -> dict[str, object]:
+def document(
+    outcome: Outcome, cluster: LocalCluster | None, statuses: Iterable[Status], took: float
+) -> dict[str, object]:
     """Return the run for `-o json`: outcome, workloads with their pods, and objects as `status` prints them."""
-    jobs, replicas, bare = (workload.jobs, workload.replicas, workload.bare) if workload is not None else ([], [], [])
+    jobs, replicas, bare = (cluster.jobs, cluster.replicas, cluster.bare) if cluster is not None else ([], [], [])
 
     def of(pod: PodSpec) -> dict[str, str]:
-        return {"namespace": pod.namespace} if workload is not None and workload.namespaces.are_several else {}
+        return {"namespace": pod.namespace} if cluster is not None and cluster.namespaces.are_several else {}
 
     return {
         "outcome": outcome.text,

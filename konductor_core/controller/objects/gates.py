@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, cast
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.projection import Problem
 from konductor_core.controller.watches.reflector import NamespaceReflectors
-from konductor_core.controller.watches.view import Workload
+from konductor_core.controller.watches.view import GateSubject
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.opening.gates import evaluate, in_run
@@ -60,7 +60,9 @@ class GateController:
         self._gates_of: defaultdict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         self._places: dict[ObjectRef, frozenset[tuple[str, str]]] = {}
         """Kinds and namespaces of the Jobs, Deployments and Pods that each undecided gate names."""
-        self._watches = NamespaceReflectors(api, view.workloads, {kind: partial(Workload.of, kind) for kind in FACTS})
+        self._watches = NamespaceReflectors(
+            api, view.workloads, {kind: partial(GateSubject.of, kind) for kind in FACTS}
+        )
         self._queue: WorkQueue[ObjectRef] = WorkQueue(
             self._work, group=attrgetter("namespace"), outages=(Unavailable, ApiUnavailable)
         )
@@ -151,7 +153,7 @@ class GateController:
         for gate in self._gates_of.get(target, ()):
             self._queue.add(gate)
 
-    def _fact_changed(self, key: ObjectRef, before: Workload | None, after: Workload | None) -> None:
+    def _fact_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
         if before is None or after is None or before.fact != after.fact:
             self._changed(key)
 

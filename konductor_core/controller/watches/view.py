@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact
     from konductor_core.models import Spec
 
-__all__ = ["Namespace", "Pod", "Resource", "Table", "View", "Workload", "moment_ms"]
+__all__ = ["GateSubject", "Namespace", "Pod", "Resource", "Table", "View", "moment_ms"]
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
@@ -104,7 +104,7 @@ class Resource:
 
 
 @dataclass(frozen=True, slots=True)
-class Workload:
+class GateSubject:
     """A Job, Deployment or Pod that a gate may name: only the state that its conditions can name."""
 
     key: ObjectRef
@@ -112,11 +112,15 @@ class Workload:
     fact: Fact
 
     @classmethod
-    def of(cls, kind: str, body: Mapping[str, Any]) -> Workload:
+    def of(cls, kind: str, body: Mapping[str, Any]) -> GateSubject:
         """Return the workload in an answer of the API."""
         workload = KubeObject(body)
         key = ObjectRef(kind, workload.namespace, workload.name)
         return cls(key, workload.version, FACTS[kind](body))
+
+
+Workload = GateSubject
+"""Its name in earlier releases."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -240,7 +244,7 @@ class View:
 
     resources: Resources = field(default_factory=Resources)
     pods: Table[ObjectRef, Pod] = field(default_factory=Table)
-    workloads: Table[ObjectRef, Workload] = field(default_factory=Table)
+    workloads: Table[ObjectRef, GateSubject] = field(default_factory=Table)
     namespaces: Namespaces = field(default_factory=Namespaces)
     synced: bool = False
 

@@ -6,7 +6,7 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from konductor_core.controller.watches.view import Workload
+from konductor_core.controller.watches.view import GateSubject
 from konductor_core.errors import WaitTimeout
 from konductor_core.gates.facts import Fact
 from konductor_core.values.identity import Kind, ObjectRef
@@ -190,7 +190,7 @@ async def test_the_api_is_asked_again_before_a_gate_opens_for_good(any_server: S
         await gate(stage, "other", on("Job/other"))
         await eventually(lambda: controller.view.workloads.items, "the jobs of the namespace are watched")
         key = ObjectRef("Job", "etl", "j")
-        outdated = Workload(key, "9999999", Fact("Complete", frozenset({"Complete"}), 1))
+        outdated = GateSubject(key, "9999999", Fact("Complete", frozenset({"Complete"}), 1))
         controller.view.workloads.put(key, outdated)
         await gate(stage, "g", on("Job/j"))
         await says(stage, "g", "Running, 0/1 completions")
