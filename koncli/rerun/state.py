@@ -132,14 +132,14 @@ class ClusterState:
         for pod in map(KubePod, pods):
             pods_by_job[pod.controlling_job.uid].append(pod)
         for name, body in ({name: saved.body for name, saved in self.saved.items()} | self.bodies).items():
-            metadata, saved = body["metadata"], self.saved.get(name)
+            job, saved = KubeJob(body), self.saved.get(name)
             try:
                 self.jobs[name] = PipelineJob(
                     body,
-                    self._cron_jobs.get(cron_job_of(metadata)),
-                    pods_by_job[metadata["uid"]],
+                    self._cron_jobs.get(cron_job_of(job.metadata)),
+                    pods_by_job[job.uid],
                     deleted_ms=saved.at_ms if saved and name not in self.bodies else None,
-                    work=saved.work if saved and saved.body["metadata"]["uid"] == metadata["uid"] else "",
+                    work=saved.work if saved and saved.body["metadata"]["uid"] == job.uid else "",
                 )
             except InvalidInput as error:
                 self.not_rerunnable[name] = f"cannot start: {error.message}"

@@ -64,9 +64,8 @@ class Tombstone(NamedTuple):
             deleted = _job(fields, config_map.created_ms) if "job" in data else _attempt(fields)
         except (LookupError, TypeError, ValueError):
             deleted = None
-        return cls(
-            ObjectRef("ConfigMap", config_map.namespace, config_map.name), config_map.uid, deleted, weight_of(data)
-        )
+        key = ObjectRef("ConfigMap", config_map.namespace, config_map.name)
+        return cls(key, config_map.uid, deleted, weight_of(data))
 
 
 def weight_of(data: Mapping[str, str] | None) -> int:

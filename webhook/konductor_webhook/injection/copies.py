@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL, SCHEDULING_GATE, WORK, Annotation
+from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.members import JOB_STAMP
 from konductor_core.values.participants import COPY, VARIABLES
-from konductor_core.values.shapes import items, mapping, named
+from konductor_core.values.shapes import items, named
 from konductor_webhook.injection.placement import place
 
 if TYPE_CHECKING:
@@ -26,12 +27,10 @@ def as_copy(pod: Json) -> Json:
 
     It waits and acquires only if it has kept those annotations, and joins no hold.
     """
-    metadata, spec = mapping(pod, "metadata"), mapping(pod, "spec")
-    annotations = mapping(metadata, "annotations", "metadata.")
-    has_annotations = WORK in annotations or Annotation.STATUS in annotations or not metadata.get("name")
-    if metadata.get("ownerReferences") or (
-        has_annotations and COORDINATED_LABEL in mapping(metadata, "labels", "metadata.")
-    ):
+    copy = KubeObject(pod)
+    spec, annotations = copy.spec, copy.annotations
+    has_annotations = WORK in annotations or Annotation.STATUS in annotations or not copy.name
+    if copy.owners or (has_annotations and COORDINATED_LABEL in copy.labels):
         return pod
     containers = named(spec, "containers", "spec.")
     if not any({v["name"] for v in named(each, "env", "spec.containers.")}.issuperset(MARKS) for each in containers):
@@ -44,7 +43,7 @@ def as_copy(pod: Json) -> Json:
         ],
     }
     kept = {name: value for name, value in annotations.items() if name not in _OF_THE_WORK}
-    return {**pod, "metadata": {**metadata, "annotations": kept}, "spec": {**spec, **changed}}
+    return {**pod, "metadata": {**copy.metadata, "annotations": kept}, "spec": {**spec, **changed}}
 
 
 def _marked(container: Json) -> Json:

@@ -167,20 +167,23 @@ def _misjudged(job: Json) -> Iterator[str]:
 
     A rule without a containerName applies to all containers, and the first matching rule decides.
     """
-    policy = mapping(job, "podFailurePolicy", "spec.")
     undecided = _CODES
-    for index, rule in enumerate(items(policy, "rules", "spec.podFailurePolicy.")):
-        codes = mapping(rule, "onExitCodes", "spec.podFailurePolicy.rules.")
-        values = codes.get("values")
-        if codes.get("containerName") or not isinstance(values, list):
-            continue
-        matched = {code for code in undecided if (code in values) == (codes.get("operator") == "In")}
+    for index, rule in enumerate(items(mapping(job, "podFailurePolicy", "spec."), "rules", "spec.podFailurePolicy.")):
+        matched = {code for code in undecided if _matches_any_container(rule, code)}
         undecided -= matched
         if matched and rule.get("action") != "Count":
             yield (
                 f"podFailurePolicy.rules[{index}] ({rule.get('action')}) also looks at Konductor's containers, which "
                 f"fail with {', '.join(map(str, sorted(matched)))}: add the app's containerName to its onExitCodes"
             )
+
+
+def _matches_any_container(rule: Json, exit_code: int) -> bool:
+    """Tell if a rule of a `podFailurePolicy` applies to an exit code, whichever container ends with it."""
+    codes = mapping(rule, "onExitCodes", "spec.podFailurePolicy.rules.")
+    if codes.get("containerName") or not isinstance(codes.get("values"), list):
+        return False
+    return (exit_code in codes["values"]) == (codes.get("operator") == "In")
 
 
 def retries_if_superseded(workload: Json) -> str:
@@ -190,11 +193,8 @@ def retries_if_superseded(workload: Json) -> str:
         return ""
     job = _at(workload, where.maker)
     rules = items(mapping(job, "podFailurePolicy", "spec."), "rules", "spec.podFailurePolicy.")
-    for rule in rules:
-        codes = mapping(rule, "onExitCodes", "spec.podFailurePolicy.rules.")
-        is_listed = isinstance(values := codes.get("values"), list) and Superseded.exit_code in values
-        if codes and not codes.get("containerName") and is_listed == (codes.get("operator") == "In"):
-            return ""
+    if any(_matches_any_container(rule, Superseded.exit_code) for rule in rules):
+        return ""
     policy = (
         "" if _at(workload, (*where.template, "spec")).get("restartPolicy") == "Never" else "restartPolicy Never and "
     )

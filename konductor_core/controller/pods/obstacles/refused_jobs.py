@@ -12,7 +12,7 @@ from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import WAITS
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.kube_objects import KubeJob
+from konductor_core.values.kube_objects import KubeJob, KubeObject
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -38,13 +38,12 @@ class _Refusal(NamedTuple):
     text: str
 
     @classmethod
-    def of(cls, event: Mapping[str, Any]) -> _Refusal:
-        metadata, about = event["metadata"], event.get("involvedObject") or {}
-        namespace = metadata.get("namespace", "")
-        _, found, rest = str(event.get("message")).partition(REFUSAL)
-        job = ObjectRef("Job", namespace, about.get("name", ""))
+    def of(cls, body: Mapping[str, Any]) -> _Refusal:
+        event, about = KubeObject(body), body.get("involvedObject") or {}
+        _, found, rest = str(body.get("message")).partition(REFUSAL)
+        job = ObjectRef("Job", event.namespace, about.get("name", ""))
         text = found + rest if about.get("kind") == "Job" else ""
-        return cls(ObjectRef("Event", namespace, metadata["name"]), job, about.get("uid", ""), text)
+        return cls(ObjectRef("Event", event.namespace, event.name), job, about.get("uid", ""), text)
 
 
 class RefusedJobs:
@@ -84,9 +83,9 @@ class RefusedJobs:
         refusals = {each.uid: each for key, each in self._refusals.items.items() if key.namespace == namespace}
         found = []
         for each in [*refusals.values()][-JOBS_READ:]:
-            job = await self._api.get(each.job)
-            if job is not None and job["metadata"]["uid"] == each.uid and _lacks_pods(KubeJob(job)):
-                found.append(Obstacle(each.job.id, each.text, _owed_by(job)))
+            job = KubeJob(await self._api.get(each.job) or {})
+            if job.body and job.uid == each.uid and _lacks_pods(job):
+                found.append(Obstacle(each.job.id, each.text, _owed_by(job.body)))
         if not found:
             return []
         pods, _ = await self._api.snapshot(Scope("Pod", namespace), Pod.of)
