@@ -16,7 +16,7 @@ from konductor_core.work.schedules import (
     scheduled_time,
     work_of,
 )
-from konductor_webhook.injection.environment import NO_JOB, PodJob
+from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.kube.repeats import repeated_work, scheduled_work
 from konductor_webhook.validation.objects import referred, refuse_cycle
@@ -51,7 +51,7 @@ class Jobs:
     async def of(self, namespace: str, body: Json) -> PodJob:
         """Return the Job of a pod, as far as the pod depends on it. Raises `InvalidInput` for malformed metadata."""
         pod = KubePod(body)
-        name, uid = pod.job
+        name, uid = job_of(pod.metadata)
         if not any(owner.get("uid") == uid for owner in pod.owners):
             return NO_JOB
         if uid in self._known:
