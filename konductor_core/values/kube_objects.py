@@ -8,6 +8,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from konductor_core.values.identity import ObjectRef
 from konductor_core.values.shapes import Json, items, mapping, named, text
 
 JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
@@ -75,6 +76,10 @@ class KubeObject:
     def controller(self) -> Json:
         """The reference to the owner that controls it, or an empty one."""
         return next((owner for owner in self.owners if owner.get("controller")), {})
+
+    def ref(self, kind: str) -> ObjectRef:
+        """Return the reference to it. Raises `KeyError` without a name or a namespace, so that a watch skips it."""
+        return ObjectRef(kind, self.metadata["namespace"], self.metadata["name"])
 
     def condition(self, *types: str) -> Json:
         """Return the first condition of these types that is true, or an empty one."""

@@ -120,7 +120,7 @@ class Job:
         by_index, templates = _templates(json.dumps({"metadata": known, "spec": spec}))
         return cls(
             namespace=job.namespace,
-            name=job.name,
+            name=metadata["name"],
             uid=job.uid,
             work=work_of(metadata),
             completions=spec.get("completions") or 0,

@@ -157,7 +157,7 @@ class Pod:
         """Return the pod in an answer of the API."""
         pod, attempt = KubePod(body), Attempt.of(body)
         return cls(
-            key=ObjectRef("Pod", pod.namespace, pod.name),
+            key=pod.ref("Pod"),
             uid=pod.uid,
             version=pod.version,
             phase=pod.phase,

@@ -64,8 +64,7 @@ class Tombstone(NamedTuple):
             deleted = _job(fields, config_map.created_ms) if "job" in data else _attempt(fields)
         except (LookupError, TypeError, ValueError):
             deleted = None
-        key = ObjectRef("ConfigMap", config_map.namespace, config_map.name)
-        return cls(key, config_map.uid, deleted, weight_of(data))
+        return cls(config_map.ref("ConfigMap"), config_map.uid, deleted, weight_of(data))
 
 
 def weight_of(data: Mapping[str, str] | None) -> int:

@@ -26,7 +26,7 @@ class _Node(NamedTuple):
         node = KubeObject(body)
         # A node that has not reported yet counts as ready.
         is_ready = all(condition["status"] == "True" for condition in node.conditions if condition["type"] == "Ready")
-        return cls(node.name, is_ready)
+        return cls(node.metadata["name"], is_ready)
 
 
 class UnreadyNodes(Table[str, _Node]):

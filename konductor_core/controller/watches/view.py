@@ -91,7 +91,7 @@ class Resource:
             f"f:{MIRROR_LABEL}" in fields.get("f:metadata", {}).get("f:labels", {}) for fields in managed
         )
         return cls(
-            key=ObjectRef(kind, resource.namespace, resource.name),
+            key=resource.ref(kind),
             uid=resource.uid,
             generation=resource.metadata.get("generation", 0),
             version=resource.version,
@@ -115,8 +115,7 @@ class GateSubject:
     def of(cls, kind: str, body: Mapping[str, Any]) -> GateSubject:
         """Return the workload in an answer of the API."""
         workload = KubeObject(body)
-        key = ObjectRef(kind, workload.namespace, workload.name)
-        return cls(key, workload.version, FACTS[kind](body))
+        return cls(workload.ref(kind), workload.version, FACTS[kind](body))
 
 
 Workload = GateSubject
@@ -145,7 +144,7 @@ class Namespace:
         """Return the namespace in an answer of the API."""
         namespace = KubeObject(body)
         return cls(
-            key=namespace.name,
+            key=namespace.metadata["name"],
             uid=namespace.uid,
             version=namespace.version,
             labels=dict(namespace.labels),
