@@ -11,13 +11,14 @@ from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.pods.annotations import PREFIX
-from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.work.attempts import ArrivalTarget, Attempt, Exit
 from konductor_core.work.jobs import Job
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["LABEL", "LIMIT", "NAMESPACE_LABEL", "Tombstone", "data_of", "limit_reached", "weight_of"]
 
