@@ -86,7 +86,10 @@ STUCK: Final = 90.0
 
 
 class Controller:
-    """Runs until cancelled. `listening` gets the port of the HTTP server."""
+    """The parts of a replica, which the handlers of kopf start, feed and stop.
+
+    `listening` gets the port of the HTTP server. `kinds_served` is set once the API has served all kinds of Konductor.
+    """
 
     def __init__(self, settings: ControllerSettings, configuration: Configuration) -> None:
         self._settings = settings
@@ -98,7 +101,9 @@ class Controller:
         self.store = Store(self._redis)
         self.api = connect(configuration, self.metrics.called)
         self.listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self._resources = Watch(self.view, configuration, self._check_all)
+        self.configuration = configuration
+        self.kinds_served = asyncio.Event()
+        self.watch = Watch(self.view, self._check_all)
         self._pods = PodWatch(self.view, self.api)
         self._namespaces = Reflector(self.api, Scope("Namespace"), self.view.namespaces, Namespace.of)
         self._nodes = UnreadyNodes(self.api)
@@ -143,7 +148,7 @@ class Controller:
             problem=self.gates.problem,
             eviction=lambda: self.redis_check.eviction,
             limit=self.object_limit,
-            watched=lambda kind: kind in self._resources.heard,
+            watched=lambda kind: kind in self.watch.heard,
         )
         self.reclaim = Reclaim(view, api, store, self.faults)
         self.ledger = Ledger(view, api, store.system, lambda: bool(self.redis_check.outage))
@@ -192,17 +197,14 @@ class Controller:
             scripts=settings.script_rights,
         )
 
-    async def run(self) -> None:
-        """Run all parts. Raises `OSError` if the port is in use."""
-        http = HttpServer(
-            stuck=self._stuck, unready=self._unready, metrics=self._metrics_text, status=self._status_document
-        )
+    async def run(self, http: HttpServer) -> None:
+        """Run all parts until cancelled. Raises `OSError` if the port is in use."""
         async with self.store, self.api, self.redis_users, self.functions, asyncio.TaskGroup() as tasks:
             tasks.create_task(http.run(self._settings.host, self._settings.port, self.listening.set_result))
             tasks.create_task(keep_running(self.redis_check.run, "the check of Redis"))
             await retry(partial(kinds_in_use, self.api), "waiting for the Kubernetes API")
             tasks.create_task(keep_running(self.api_check.run, "the check of the Kubernetes API"))
-            tasks.create_task(self._watch_resources())
+            self.kinds_served.set()
             tasks.create_task(keep_running(self._namespaces.run, "the watch of namespaces"))
             await self._namespaces.synced.wait()  # requests for pods name the installation, which is a namespace's uid
             for watch in (self._pods, self.ledger):
@@ -218,25 +220,22 @@ class Controller:
             tasks.create_task(keep_running(self.pulse.run, "the pulse"))
             tasks.create_task(self.leader.run())
 
-    async def _watch_resources(self) -> None:
-        """Run kopf's watches, and again whenever they have ended and the API serves all kinds."""
-        while True:
-            try:
-                await self._resources.run()
-            except WatchEnded as error:
-                log.warning("%s; starting them again", error)
-            await asyncio.sleep(WATCH_PAUSE)
-            await retry(partial(kinds_in_use, self.api), "waiting for the Kubernetes API")
-            self._check_all()
+    async def before_watch_restarts(self, kind: str, error: WatchEnded) -> None:
+        """Wait until the API serves all kinds, then check all objects: a new list does not show what was deleted."""
+        log.warning("%s; starting them again", error)
+        await asyncio.sleep(WATCH_PAUSE)
+        await retry(partial(kinds_in_use, self.api), "waiting for the Kubernetes API")
+        self.watch.heard.discard(kind)
+        self._check_all()
 
     async def _list_everything(self) -> None:
         """Wait for the watches, then list all resources once, in case one has changed before its watch ran."""
         await self._pods.synced.wait()
         while not self.view.synced:
             used = await retry(partial(kinds_in_use, self.api), "looking for the objects of the cluster")
-            if await self._resources.hears(used):
+            if await self.watch.hears(used):
                 await retry(partial(refresh, self.view, self.api), "listing the objects of the cluster")
-                self.view.synced = self.view.kinds() <= self._resources.heard
+                self.view.synced = self.view.kinds() <= self.watch.heard
 
     # ---------------------------------------------------------------------------------------- the active replica
 
@@ -381,16 +380,13 @@ class Controller:
 
     # ---------------------------------------------------------------------------------------------- HTTP answers
 
-    def _stuck(self) -> list[str]:
+    def stuck(self) -> list[str]:
         """Return the parts that make no progress, as sentences."""
-        problems = []
-        if self.view.synced and self._resources.silence() > STUCK:
-            problems.append(f"the watches have been blocked for {self._resources.silence():.0f} s")
         if self.queue.stalled() > STUCK:
-            problems.append(f"objects are due, and none has been reconciled for {self.queue.stalled():.0f} s")
-        return problems
+            return [f"objects are due, and none has been reconciled for {self.queue.stalled():.0f} s"]
+        return []
 
-    def _unready(self) -> list[str]:
+    def unready(self) -> list[str]:
         """Return why this replica could not lead, as sentences.
 
         Redis must have answered once: a rollout with a wrong password or certificate keeps the replicas that work. A
@@ -405,7 +401,8 @@ class Controller:
             problems.append("Redis has not accepted the ID of this installation yet")
         return problems
 
-    def _metrics_text(self) -> bytes:
+    def metrics_text(self) -> bytes:
+        """Return the answer of `/metrics`."""
         self.metrics.backlog.set(self._backlog())
         self.metrics.unscheduled.set(self.scheduling_gates.waiting if self.leader.leads else 0)
         self.metrics.without_lease.clear()
@@ -417,10 +414,11 @@ class Controller:
         """Return the number of objects that are due. What a standby collects is the work of the active replica."""
         return self.queue.backlog() if self.leader.leads else 0
 
-    def _status_document(self) -> dict[str, Any]:
+    def status_document(self) -> dict[str, Any]:
+        """Return the answer of `/status`."""
         now = asyncio.get_running_loop().time()
         swept = self.sweep.done_at
-        problems = [*self._stuck(), *self._unready(), self.redis_check.outage, self.redis_check.refusal]
+        problems = [*self.stuck(), *self.unready(), self.redis_check.outage, self.redis_check.refusal]
         problems += [
             self.redis_check.eviction,
             self.redis_check.missing,

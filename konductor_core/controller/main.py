@@ -1,4 +1,4 @@
-"""`konductor-controller`: options, logging, and the orderly end on a signal."""
+"""`konductor-controller`: options, logging, and the exit code of the operator in `handlers`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import os
 import signal
 import sys
 import threading
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -25,6 +25,9 @@ from konductor_core.controller.settings import (
 from konductor_core.errors import InvalidInput, KonductorError, Unavailable, install
 from konductor_core.settings.config import Settings
 from konductor_core.settings.logs import FORMATS, LEVELS, set_up_logging
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 __all__ = ["main"]
 
@@ -236,34 +239,41 @@ def _settings(options: dict[str, Any]) -> ControllerSettings:
 
 
 async def _run(settings: ControllerSettings) -> int:
-    """Run the controller until a signal; return the exit code."""
+    """Run kopf with the handlers until a signal or a failure; return the exit code."""
+    import kopf
+
     from konductor_core.controller.controller import Controller
+    from konductor_core.controller.handlers import operator_arguments
     from konductor_core.controller.watches.access import configuration
 
     api = await configuration(settings.kubeconfig, settings.context)
     log.info("konductor-controller %s, instance %s, API server %s", __version__, settings.instance, api.host)
-    controller = Controller(settings, api)
-    task = asyncio.create_task(controller.run())
+    arguments = operator_arguments(Controller(settings, api))
     loop = asyncio.get_running_loop()
+    started, ending = loop.create_future(), asyncio.Event()
+    operator = asyncio.create_task(kopf.operator(**arguments, ready_flag=started))
+    await asyncio.wait({operator, started}, return_when=asyncio.FIRST_COMPLETED)
+    replica = arguments["memo"].replica
+    # Replaces kopf's signal handlers, with which the hand-over would wait for the end of all watches.
     for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, _end, task, number)
-    try:
-        await task
-    except asyncio.CancelledError:
-        return 0
-    except BaseExceptionGroup as group:
-        _set_deadline()
-        for error in _each(group):
-            known = isinstance(error, (KonductorError, OSError))
-            log.log(logging.ERROR, "ending: %s", error if known else repr(error), exc_info=None if known else error)
-    return 1
-
-
-def _end(task: asyncio.Task[None], number: int) -> None:
-    """Cancel the task, and exit if it does not end in time."""
-    log.info("%s: ending", signal.Signals(number).name)
-    task.cancel()
+        loop.add_signal_handler(number, _end, replica, ending, number)
+    await asyncio.wait({operator, replica}, return_when=asyncio.FIRST_COMPLETED)
     _set_deadline()
+    operator.cancel()  # unlike kopf's stop flag, this does not give leftover tasks five more seconds
+    errors = _errors(await asyncio.gather(operator, replica, return_exceptions=True))
+    for error in errors:
+        known = isinstance(error, (KonductorError, OSError))
+        log.log(logging.ERROR, "ending: %s", error if known else repr(error), exc_info=None if known else error)
+    return 0 if ending.is_set() and not errors else 1
+
+
+def _end(replica: asyncio.Task[None], ending: asyncio.Event, number: int) -> None:
+    """Begin the hand-over, and exit if it does not end in time."""
+    log.info("%s: ending", signal.Signals(number).name)
+    if not ending.is_set():  # a second signal must not interrupt the release of the leader's permit
+        ending.set()
+        replica.cancel()
+        _set_deadline()
 
 
 def _set_deadline() -> None:
@@ -273,12 +283,15 @@ def _set_deadline() -> None:
     watchdog.start()
 
 
-def _each(group: BaseExceptionGroup[Any]) -> list[BaseException]:
-    """Return all errors of a group and its nested groups."""
-    found: list[BaseException] = []
-    for error in group.exceptions:
-        found += _each(error) if isinstance(error, BaseExceptionGroup) else [error]
-    return found
+def _errors(outcomes: Iterable[object]) -> list[Exception]:
+    """Return the errors among the outcomes of tasks, also those in nested groups. A cancellation is no error."""
+    errors: list[Exception] = []
+    for outcome in outcomes:
+        if isinstance(outcome, BaseExceptionGroup):
+            errors += _errors(outcome.exceptions)
+        elif isinstance(outcome, Exception):
+            errors.append(outcome)
+    return errors
 
 
 # --------------------------------------------------------------------------------------------------- program

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import signal
 from typing import TYPE_CHECKING, Any, Self
 
 import aiohttp
 import aiohttp.test_utils
 import kmock
+import kopf
 from kubernetes.aio.client import Configuration
 
 from konductor_core import AsyncKonductor
 from konductor_core.controller.controller import Controller
+from konductor_core.controller.handlers import operator_arguments
 from konductor_core.controller.settings import ControllerSettings
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind
@@ -96,13 +99,21 @@ class Stage:
     ) -> AsyncIterator[Controller]:
         """Run a controller and cancel it at the end, as a signal does."""
         controller = Controller(self.settings(**settings), configuration or Configuration(host=self.api_url))
-        task = asyncio.create_task(controller.run())
+        arguments, started = operator_arguments(controller), asyncio.Event()
+        # At its end, `kopf.operator` would also cancel the tasks of the test, of the API and of other replicas.
+        tasks = await kopf.spawn_tasks(**arguments, ready_flag=started)
+        for number in (signal.SIGINT, signal.SIGTERM):  # they are for pytest
+            asyncio.get_running_loop().remove_signal_handler(number)
+        await started.wait()
+        replica = arguments["memo"].replica
         try:
             yield controller
-            assert not task.done(), "the controller has ended early"
+            assert not any(task.done() for task in (replica, *tasks)), "the controller has ended early"
         finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            for stopped in ([replica], tasks):
+                for task in stopped:
+                    task.cancel()
+                await asyncio.gather(*stopped, return_exceptions=True)
 
     async def get(self, controller: Controller, path: str) -> tuple[int, str]:
         """Return HTTP status and body of a request to a controller."""

@@ -106,7 +106,7 @@ async def test_it_waits_for_the_watches_of_all_existing_kinds(any_server: Server
         stage.api.refuse = refuse_kopf
         async with stage.controller() as controller:
             await asyncio.wait_for(refused.wait(), PATIENCE)
-            assert not await controller._resources.hears({B})
+            assert not await controller.watch.hears({B})
             assert not controller.view.synced
             stage.api.refuse = lambda _: None
             await eventually(lambda: controller.view.synced, "it starts")
@@ -248,6 +248,6 @@ async def test_after_a_single_401_it_logs_in_again_and_goes_on_watching(any_serv
             for expected in (2, 3):
                 await stage.api.apply(B, "b", {"expected": expected})
                 await stage.shown("b", progress=f"0/{expected}")
-    # kopf closes all streams at a new login. One that is between two reads then raises, and all are started again.
+    # kopf closes all streams at a new login. One that is between two reads then raises, and is started again.
     ends = {each for each in caplog.messages if each.startswith("the watches ended")}
     assert ends <= {"the watches ended: Connection closed.; starting them again"}

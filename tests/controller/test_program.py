@@ -186,3 +186,27 @@ async def test_it_watches_again_after_its_watches_have_ended(any_server: Server,
         for expected in (3, 4):  # the first may be found by a list
             await stage.api.apply(Kind.BARRIER, "b", {"expected": expected})
             await stage.shown("b", progress=f"0/{expected}")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+async def test_a_signal_ends_the_wait_for_its_custom_resource_definitions(any_server, tmp_path, number):
+    async with Stage(any_server.url) as stage:
+        stage.api.refuse = lambda request: 404 if "konductor.io" in str(request.url) else None
+        async with process(stage, tmp_path, program=waiting_an_hour("main", "STOP_TIMEOUT")) as controller:
+            await eventually(lambda: "waiting for the Kubernetes API" in controller.log.read_text(), "it waits")
+            controller.process.send_signal(number)
+            assert await controller.ended() == 0
+            assert controller.lines()[-1].endswith(f"{number.name}: ending")
+
+
+@pytest.mark.extended
+async def test_it_releases_the_leaders_permit_while_the_api_is_away(any_server, tmp_path):
+    program = waiting_an_hour("main", "STOP_TIMEOUT")
+    async with Stage(any_server.url) as stage, process(stage, tmp_path, program=program) as controller:
+        await eventually(lambda: "leading" in controller.log.read_text(), "it leads")
+        await stage.close_api()
+        controller.process.send_signal(signal.SIGTERM)
+        assert await controller.ended() == 0
+        async with stage.namespace("konductor-system") as system:
+            assert not (await system.semaphore("konductor-controller").status()).holders

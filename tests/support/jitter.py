@@ -85,10 +85,10 @@ class Jitter:
 def _in_controller(run):
     """Wrap a coroutine method. The tasks that it starts inherit the mark."""
 
-    async def marked(part):
+    async def marked(part, *arguments):
         token = _IN_CONTROLLER.set(True)
         try:
-            await run(part)
+            await run(part, *arguments)
         finally:
             _IN_CONTROLLER.reset(token)
 

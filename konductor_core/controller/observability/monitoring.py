@@ -10,6 +10,7 @@ API is no reason to restart; `/status` and `/metrics` report it.
 from __future__ import annotations
 
 import asyncio
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -123,23 +124,16 @@ class Metrics:
         return self._objects.summary()
 
 
+@dataclass(kw_only=True)
 class HttpServer:
-    """HTTP server of a replica. `stuck` and `unready` return the reasons why a check must fail, as sentences."""
+    """HTTP server of a replica. `stuck` and `unready` are async probes of kopf: they return why a check must fail."""
 
-    def __init__(
-        self,
-        *,
-        stuck: Callable[[], list[str]],
-        unready: Callable[[], list[str]],
-        metrics: Callable[[], bytes],
-        status: Callable[[], Mapping[str, Any]],
-    ) -> None:
-        self._stuck = stuck
-        self._unready = unready
-        self._metrics = metrics
-        self._status = status
+    stuck: Callable[[], Any]
+    unready: Callable[[], Any]
+    metrics: Callable[[], bytes]
+    status: Callable[[], Mapping[str, Any]]
 
-    async def run(self, host: str, port: int, listening: Callable[[int], None] | None = None) -> None:
+    async def run(self, host: str, port: int, listening: Callable[[int], None]) -> None:
         """Serve until cancelled. `listening` is called with the port. Raises `OSError` if it is in use."""
         app = web.Application()
         app.router.add_get("/healthz", self._healthz)
@@ -151,23 +145,22 @@ class HttpServer:
         try:
             site = web.TCPSite(runner, host, port)
             await site.start()
-            if listening is not None:
-                listening(int(runner.addresses[0][1]))
+            listening(int(runner.addresses[0][1]))
             await asyncio.Event().wait()
         finally:
             await runner.cleanup()
 
     async def _healthz(self, _request: web.Request) -> web.Response:
-        return _verdict(self._stuck())
+        return _verdict(await self.stuck())
 
     async def _readyz(self, _request: web.Request) -> web.Response:
-        return _verdict(self._unready() + self._stuck())
+        return _verdict(await self.unready() + await self.stuck())
 
     async def _serve_metrics(self, _request: web.Request) -> web.Response:
-        return web.Response(body=self._metrics(), headers={"Content-Type": "text/plain; version=0.0.4; charset=utf-8"})
+        return web.Response(body=self.metrics(), headers={"Content-Type": "text/plain; version=0.0.4; charset=utf-8"})
 
     async def _serve_status(self, _request: web.Request) -> web.Response:
-        return web.json_response(self._status())
+        return web.json_response(self.status())
 
 
 def _verdict(problems: list[str]) -> web.Response:
