@@ -86,6 +86,8 @@ class Part:
 def read_parts(text: str, source: str) -> list[Part]:
     """Return the documents of a file with their places. Raises `InvalidInput` as `load_yaml` does."""
     documents, lines = load_yaml(text, source), text.splitlines()
+    if not documents:
+        return []
     ends = [line for _, line in documents[1:]] + [len(lines) + 1]
     return [
         Part(body, source, line, tuple(lines[line - 1 : max(end - 1, line)]))
