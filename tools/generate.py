@@ -5,6 +5,7 @@
     docs/reference/, deploy/schemas/    the Python API, resources, values and variables; see tools/reference/
     deploy/chart/files/functions.lua    the library of Redis Functions, for the chart, kustomize and the wheel
     konductor_core/storage/library.py    its name and operations
+    konductor_core/check/koncli_options.py    what `koncli check` must know to read a call of koncli
     …/_sync/       the drivers, the handles and the keeper's ledger for threads; see tools/unasync.py
     deploy/        custom resource definitions, and all manifests for kubectl apply -k; see tools/deploy.py
     tests/releases/surface.txt    gets the new entries of the public surface; see tools/surface/
@@ -44,6 +45,7 @@ def code() -> dict[str, str]:
 def rendered() -> dict[str, str]:
     """Return the same for every generated file. This runs the generated code, which must be up to date."""
     from koncli.root import root
+    from tools import koncli_options
     from tools.annotation_reference import annotation_reference
     from tools.cli_reference import reference
     from tools.deploy import manifests
@@ -57,6 +59,7 @@ def rendered() -> dict[str, str]:
     return {
         **stamped(),
         entries.FILE: entries.as_text(surface),
+        koncli_options.FILE: koncli_options.options_module(root),
         "docs/cli.md": reference(root, "koncli"),
         "docs/annotations.md": annotation_reference(),
         "docs/reference/chart-values.md": values_page(),

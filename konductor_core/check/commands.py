@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import re
 import shlex
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.check.koncli_options import FLAGS, LONG_NAMES, OPTIONS_FIRST
 from konductor_core.check.steps import Step
 from konductor_core.errors import InvalidInput
 from konductor_core.values.amounts import LEASED, MODE_PERMITS, parse_amount
@@ -19,7 +21,7 @@ from konductor_core.values.names import split_key
 from konductor_core.values.references import amount_doubt, target_doubt
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from konductor_core.check.steps import Verb
 
@@ -37,14 +39,9 @@ _HARMLESS: Final = frozenset(
 )
 """Programs and words of a shell that use no object of Konductor by themselves."""
 
-_FLAGS: Final = frozenset(
-    (
-        "--allow-idle", "--cyclic", "--force", "--ignore-not-found", "--ignore-not-held", "--must-exist", "--no-color",
-        "--verbose", "--wait", "-v",
-    )
-)  # fmt: skip
-"""Options of koncli without a value."""
-
+_WITHOUT_VERB: Final = frozenset({"exec", "acquire", "release"})
+_HOLDING: Final = {f"--{kind.key}": kind.key for kind in LEASED}
+"""The options of `koncli exec` that name objects, with their kinds."""
 _TAKING: Final = frozenset({"acquire", "lock", "rlock"})
 _OWN_STEPS: Final[dict[str, Verb]] = {"release": "release", "unlock": "release", "pause": "pause", "resume": "resume"}
 _OPENING: Final = frozenset({"open", "complete", "add"})
@@ -59,7 +56,8 @@ def unseen(words: Sequence[str]) -> str:
         rest = _CALL.sub("", _joined(script))
         return "" if all(_base(each) in _HARMLESS for each in _COMMAND.findall(rest)) else rest
     if _base(words[0]) == PROGRAM:
-        return unseen(_Words(words).command) if "--" in words else ""
+        command = _Words(words[1:]).command
+        return unseen(command) if command else ""
     return "" if _base(words[0]) in _HARMLESS else " ".join(words)
 
 
@@ -102,24 +100,51 @@ def _split(text: str) -> list[str]:
 
 
 class _Words:
-    """The words of one call: what is no option, the options, and the command after `--`."""
+    """The arguments of one call, split as click does: the options, and the `plain` words.
+
+    click itself would refuse a variable as a value, and an option of another release.
+    """
 
     def __init__(self, words: Sequence[str]) -> None:
-        end = words.index("--") if "--" in words else len(words)
-        self.command = words[end + 1 :]
         self.plain: list[str] = []
         self.options: list[tuple[str, str]] = []
-        rest = iter(words[:end])
+        rest = iter(words)
         for word in rest:
-            name, equals, value = word.partition("=")
-            if not word.startswith("-") or word == "-":
-                self.plain.append(word)
+            if word == "--":
+                # Before the name of a command, it ends only the options of the group.
+                if len(self.plain) > 1 or _WITHOUT_VERB.intersection(self.plain):
+                    break
+            elif word.startswith("--"):
+                name, equals, value = word.partition("=")
+                self.options.append((name, value if equals or name in FLAGS else next(rest, "")))
+            elif word.startswith("-") and word != "-":
+                self._add_short_options(word, rest)
             else:
-                self.options.append((name, value if equals or name in _FLAGS else next(rest, "")))
+                self.plain.append(word)
+                if len(self.plain) > 1 and self.plain[0] in OPTIONS_FIRST:
+                    break
+        self.plain += rest
 
-    def get(self, *names: str) -> str | None:
-        """Return the value of the first of these options that is given."""
-        return next((value for name, value in self.options if name in names), None)
+    def _add_short_options(self, word: str, rest: Iterator[str]) -> None:
+        """Add `-vvojson` or `-vn etl`: flags, then an option whose value is the rest of the word, or the next word."""
+        for end, letter in enumerate(word[1:], start=2):
+            name = LONG_NAMES.get(f"-{letter}", f"-{letter}")
+            if name not in FLAGS:
+                self.options.append((name, word[end:] or next(rest, "")))
+                return
+            self.options.append((name, ""))
+
+    @property
+    def command(self) -> list[str]:
+        """The command that `koncli exec` or `koncli once run NAME` runs; empty for other calls."""
+        match self.plain:
+            case ["exec", *command] | ["once" | "onces", "run", _, *command]:
+                return command
+        return []
+
+    def get(self, name: str) -> str | None:
+        """Return the last value of an option: empty for a flag, and None if the option is not given."""
+        return dict(self.options).get(name)
 
     def timeout_ms(self, otherwise: int | None) -> int | None:
         """Return the timeout, `otherwise` without the option."""
@@ -133,45 +158,38 @@ class _Words:
 def _call(given: Sequence[str], namespace: str, *, sure: bool) -> Iterator[Step]:
     """Yield the steps of `koncli` with these arguments; none for a call that names no object."""
     words = _Words(given)
-    namespace = words.get("-n", "--namespace") or namespace
-    if not words.plain:
+    namespace = words.get("--namespace") or namespace
+    if not words.plain or words.get("--help") is not None or words.get("--version") is not None:
         return
     first, *rest = words.plain
-    yield from _slips(first, rest, words, sure=sure)
     try:
         if first == "exec":
-            amounts = [f"{name.lstrip('-')}/{value}" for name, value in words.options if name[2:] in _HOLDING]
-            yield from _around(
-                _acquire(amounts, namespace, words, None, sure=sure), words.command, namespace, sure=sure
-            )
+            amounts = [f"{_HOLDING[name]}/{value}" for name, value in words.options if name in _HOLDING]
+            yield from _slips(amounts, amount_doubt, sure=sure)
+            acquire = _acquire(amounts, namespace, words, None, sure=sure)
+            yield from _around(acquire, words.command, namespace, sure=sure)
         elif first == "acquire" and rest:
+            yield from _slips(rest, amount_doubt, sure=sure)
             yield _acquire(rest, namespace, words, _tries_once(words), sure=sure)
         elif first == "release" and rest:
             yield Step("release", dict.fromkeys(_amounts(rest, namespace), 0), PROGRAM, sure)
         elif len(rest) >= 2:
+            yield from _slips([f"{first}/{rest[1]}"], target_doubt, sure=sure)
             ref = ObjectRef(Kind.parse(first), namespace, *split_key(rest[1]))
             yield from _verb(ref, rest[0], rest[2:], words, sure=sure)
-    except InvalidInput as error:  # not a call for an object, or its name is in a variable
-        if isinstance(error, ForeignObjectError):
-            yield Step("refused", {}, f"{error.message}: {error.hint}", sure)
+    except ForeignObjectError as error:
+        yield Step("refused", {}, f"{error.message}: {error.hint}", sure)
+    except InvalidInput:
+        return  # not a call for an object, or its name is in a variable
 
 
-def _slips(first: str, rest: Sequence[str], words: _Words, *, sure: bool) -> Iterator[Step]:
+def _slips(objects: Sequence[str], doubt: Callable[[Kind, str], str], *, sure: bool) -> Iterator[Step]:
     """Yield a step for each key that koncli warns of. Those with a variable are not known here."""
-    if first == "exec":
-        named = [f"{name[2:]}/{value}" for name, value in words.options if name[2:] in _HOLDING]
-    else:
-        named = [*rest] if first == "acquire" else [f"{first}/{each}" for each in rest[1:2]]
-    for kind, _, entry in (each.partition("/") for each in named if "$" not in each):
-        try:
-            warning = (amount_doubt if first in {"exec", "acquire"} else target_doubt)(Kind.parse(kind), entry)
-        except InvalidInput:
-            continue
-        else:
-            yield from [Step("doubted", {}, warning, sure)] if warning else ()
-
-
-_HOLDING: Final = frozenset(kind.key for kind in LEASED)
+    for text in objects:
+        kind, _, entry = text.partition("/")
+        with suppress(InvalidInput):
+            if "$" not in text and (warning := doubt(Kind.parse(kind), entry)):
+                yield Step("doubted", {}, warning, sure)
 
 
 def _tries_once(words: _Words) -> int | None:
@@ -205,15 +223,9 @@ def _verb(ref: ObjectRef, verb: str, more: Sequence[str], words: _Words, *, sure
     if verb == "create":
         yield Step("define", {ref: 0}, name, sure)
     elif verb in {"arrive", "done"}:
-        own = next(iter(more), None) or words.get("--arrival-id", "--holder", "--member") or ""
-        yield Step(
-            "arrive",
-            {ref: 1},
-            name,
-            sure,
-            arrival="*" if "$" in own or "`" in own else own,
-            run=words.get("--run") or "",
-        )
+        own = next(iter(more), "") or words.get("--arrival-id") or words.get("--holder") or words.get("--member") or ""
+        arrival = "*" if "$" in own or "`" in own else own  # only the pod knows the value of a variable
+        yield Step("arrive", {ref: 1}, name, sure, arrival=arrival, run=words.get("--run") or "")
         if words.get("--wait") is not None:
             yield Step("wait", {ref: 0}, name, sure, words.timeout_ms(None))
     elif verb == "wait":
