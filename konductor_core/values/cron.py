@@ -1,4 +1,4 @@
-"""The times at which Kubernetes starts the Jobs of a CronJob.
+"""The times at which Kubernetes starts the Jobs of a CronJob, as its library robfig/cron v3 computes them.
 
 Kubernetes differs from Debian's cron, which libraries such as cronsim follow. It skips a time that the clocks leave
 out, and starts twice at one that they repeat. A day field with a step, such as `*/2`, counts as restricted.
@@ -29,6 +29,7 @@ _MACROS: Final = {
 }
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _WEEKDAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
+_UNRESTRICTED: Final = re.compile(r"\*(/\+?0*1)?")
 _SEARCHED_DAYS: Final = 5 * 366
 """How far Kubernetes looks for the next time."""
 
@@ -71,7 +72,7 @@ class _Fields(NamedTuple):
             _values(days, 1, 31),
             _values(months, 1, 12, _MONTHS),
             _values(weekdays, 0, 6, _WEEKDAYS),
-            either_day={"*", "*/1"}.isdisjoint([*days.split(","), *weekdays.split(",")]),
+            either_day=not any(_UNRESTRICTED.fullmatch(part) for part in f"{days},{weekdays}".split(",")),
         )
 
     def times(self, first: date, zone: tzinfo | None, *, step: int) -> Iterator[datetime]:
@@ -94,8 +95,12 @@ def _values(field: str, lowest: int, highest: int, names: Sequence[str] = ()) ->
     values: set[int] = set()
     for part in filter(None, field.split(",")):
         span, _, step = part.partition("/")
-        words = span.replace("*", f"{lowest}-{highest}").split("-")
+        words = span.split("-")
+        if words[0] == "*":  # Kubernetes ignores the end of `*-5`
+            words = [str(lowest), str(highest)]
         bounds = [lowest + names.index(word) if word in names else int(word) for word in words]
         last = highest if step and len(bounds) == 1 else bounds[-1]
+        if len(bounds) > 2 or not lowest <= bounds[0] <= last <= highest or int(step or 1) < 1:
+            raise ValueError(part)
         values.update(range(bounds[0], last + 1, int(step or 1)))
     return values

@@ -1,4 +1,7 @@
-"""Quantities of Kubernetes resources: `500m` of a processor, `64Mi` of memory."""
+"""Quantities of Kubernetes resources: `500m` of a processor, `64Mi` of memory.
+
+The kubernetes package has a parser, but is not installed with koncli or in users' pods.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,9 @@ import math
 import re
 from dataclasses import dataclass
 from decimal import Decimal
-from functools import cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from konductor_core.errors import InvalidInput, quoted
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 __all__ = ["RESOURCE_NAMES", "Amount", "milli"]
 
@@ -50,24 +49,12 @@ class Amount:
 
 def milli(text: str, what: str, *, may_be_zero: bool = False) -> int:
     """Return a quantity in thousandths, rounded up. Raises `InvalidInput` unless it is a quantity above zero."""
-    if not _QUANTITY.fullmatch(text):  # the kubernetes package would take NaN, too
+    match = _QUANTITY.fullmatch(text)
+    if match is None:
         raise InvalidInput(f"{what} {quoted(text)} is not a quantity: write it like 500m, 0.5, 64Mi or 1Gi")
-    value = math.ceil(_parser()(text) * 1_000)
+    number, suffix = match.groups()
+    quantity = Decimal(number) * _FACTORS[suffix] if suffix in _FACTORS else Decimal(text)  # else it has an exponent
+    value = math.ceil(quantity * 1_000)
     if value == 0 and not may_be_zero:
         raise InvalidInput(f"{what} {quoted(text)} is zero: write it like 500m, 0.5, 64Mi or 1Gi")
     return value
-
-
-@cache
-def _parser() -> Callable[[str], Decimal]:
-    """Return the parser of the kubernetes package, or a stand-in where that is not installed."""
-    try:
-        from kubernetes.utils.quantity import parse_quantity
-    except ImportError:
-        return _parse
-    return parse_quantity
-
-
-def _parse(text: str) -> Decimal:
-    number, suffix = _QUANTITY.findall(text)[0]
-    return Decimal(number) * _FACTORS[suffix] if suffix in _FACTORS else Decimal(text)

@@ -1,4 +1,6 @@
-"""Quantities of resources, with and without the kubernetes package."""
+"""Quantities of resources."""
+
+import math
 
 import pytest
 from hypothesis import given
@@ -25,5 +27,5 @@ def test_anything_else_is_refused(text):
 
 
 @given(st.from_regex(quantities._QUANTITY, fullmatch=True))
-def test_the_stand_in_agrees_with_the_kubernetes_package(text):
-    assert quantities._parse(text) == parse_quantity(text)
+def test_the_parser_agrees_with_the_kubernetes_package(text):
+    assert milli(text, "memory", may_be_zero=True) == math.ceil(parse_quantity(text) * 1000)

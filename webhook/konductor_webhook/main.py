@@ -231,13 +231,7 @@ def main() -> int:
     except OSError as error:
         return _refuse(f"cannot listen: {error}", 1)
     except ImportError as error:
-        if (error.name or "").partition(".")[0] not in {
-            "aiohttp",
-            "cronsim",
-            "cryptography",
-            "kubernetes",
-            "prometheus_client",
-        }:
+        if (error.name or "").partition(".")[0] not in {"aiohttp", "cryptography", "kubernetes", "prometheus_client"}:
             raise
         return _refuse(f"{error.name} is not installed: {install('webhook')}", 64)
     return 0

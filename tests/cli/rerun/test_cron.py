@@ -30,6 +30,7 @@ BERLIN = "Europe/Berlin"
         ("0 0 13 * FRI", None, "2024-11-14T00:00Z", "2024-11-13T00:00Z", "2024-11-15T00:00Z"),
         ("0 0 */2 * mon", None, "2024-12-02T12:00Z", "2024-12-02T00:00Z", "2024-12-03T00:00Z"),
         ("0 0 */1 * mon", None, "2024-12-04T00:00Z", "2024-12-02T00:00Z", "2024-12-09T00:00Z"),
+        ("0 0 */01 * mon", None, "2024-12-04T00:00Z", "2024-12-02T00:00Z", "2024-12-09T00:00Z"),
         ("0 0 5,* * mon", None, "2024-12-04T00:00Z", "2024-12-02T00:00Z", "2024-12-09T00:00Z"),
         ("0 0 5 * 1,?", None, "2024-12-04T00:00Z", "2024-11-05T00:00Z", "2024-12-05T00:00Z"),
         ("0 0 1 * */7", None, "2024-12-10T00:00Z", "2024-12-08T00:00Z", "2024-12-15T00:00Z"),
@@ -121,7 +122,20 @@ def test_another_time_is_refused_with_the_nearest_ones(cron_job, moment, message
     assert (refusal.value.message, refusal.value.hint) == (message, hint)
 
 
-@pytest.mark.parametrize("schedule", ["* * * *", "x * * * *", "@every 5ms", "TZ=Nowhere * * * * *"])
+@pytest.mark.parametrize(
+    "schedule",
+    [
+        "* * * *",
+        "x * * * *",
+        "@every 5ms",
+        "TZ=Nowhere * * * * *",
+        "0 0 * * 7",
+        "0 0 0 * *",
+        "5-1 * * * *",
+        "*/-1 * * * *",
+        "1-2-3 * * * *",
+    ],
+)
 def test_a_schedule_that_cannot_be_read_needs_force(schedule):
     with pytest.raises(InvalidInput, match="of cronjob/n cannot be read") as refusal:
         check_scheduled(cron_job_of(schedule=schedule), T0, NOW)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Final
-
-from cronsim import CronSim, CronSimError
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.variables import Variables
+from konductor_core.values.cron import Schedule
 from konductor_core.values.shapes import mapping
 from konductor_core.work.schedules import SCHEDULED, cron_job_of, first_created, in_zone, job_name, scheduled_time
 
@@ -19,16 +18,6 @@ if TYPE_CHECKING:
     from konductor_core.values.shapes import Json
 
 __all__ = ["repeated_work", "scheduled_work"]
-
-_MACROS: Final = {
-    "@yearly": "0 0 1 1 *",
-    "@annually": "0 0 1 1 *",
-    "@monthly": "0 0 1 * *",
-    "@weekly": "0 0 * * 0",
-    "@daily": "0 0 * * *",
-    "@midnight": "0 0 * * *",
-    "@hourly": "0 * * * *",
-}
 
 
 def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[Json]) -> str:
@@ -45,7 +34,7 @@ def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[J
         and SCHEDULED in mapping(each, "annotations")
         and (first_created(each) or created) <= created
     ]
-    before, after = _due(cron_job, created, reverse=True), _due(cron_job, created, reverse=False)
+    before, after = _due(cron_job, created, step=-1), _due(cron_job, created, step=1)
     if last := mapping(cron_job, "status").get("lastScheduleTime"):
         moment = datetime.fromisoformat(last)
         known += [in_zone(moment, cron_job)] if moment <= created else before  # it has scheduled more since
@@ -62,23 +51,25 @@ def scheduled_work(cron_job: Json, scheduled: datetime) -> str:
     every hour.
     """
     local = in_zone(scheduled.astimezone(UTC), cron_job)
-    hours = "".join(_schedule(cron_job).split()[1:2])
-    if isinstance(local, datetime) and hours not in {"*", "*/1", "0-23"} and not _schedule(cron_job).startswith("@"):
+    schedule = _schedule(cron_job)
+    if isinstance(local, datetime) and schedule is not None and len(schedule.fields.hours) < 24:
         scheduled = local.replace(fold=0)
     return job_name(cron_job["metadata"]["name"], scheduled)
 
 
-def _schedule(cron_job: Json) -> str:
-    schedule = str(cron_job["spec"].get("schedule", "")).strip().replace("?", "*")
-    return _MACROS.get(schedule, schedule)
+def _schedule(cron_job: Json) -> Schedule | None:
+    """Return the schedule of a CronJob; None for one without fixed times, such as `@every 1h`."""
+    spec = cron_job["spec"]
+    with suppress(ValueError, LookupError, OSError):
+        return Schedule.parse(str(spec.get("schedule", "")).strip(), spec.get("timeZone") or "")
+    return None
 
 
-def _due(cron_job: Json, moment: datetime, *, reverse: bool) -> list[datetime]:
-    """Return the next time of the schedule, or the last one; none for a schedule such as `@every 1h`."""
-    with suppress(CronSimError, StopIteration):
-        start = moment + timedelta(seconds=int(reverse))
-        return [next(CronSim(_schedule(cron_job), start, reverse=reverse))]
-    return []
+def _due(cron_job: Json, moment: datetime, *, step: int) -> list[datetime]:
+    """Return the next time of the schedule, or with a `step` of -1 the last one, in the zone of `moment`."""
+    schedule = _schedule(cron_job)
+    start = next(schedule.starts(moment, step=step), None) if schedule else None
+    return [start.astimezone(moment.tzinfo)] if start else []
 
 
 def _annotations_at(pod: Json, scheduled: datetime) -> dict[str, str] | None:
