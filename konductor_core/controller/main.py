@@ -27,7 +27,7 @@ from konductor_core.settings.config import Settings
 from konductor_core.settings.logs import FORMATS, LEVELS, set_up_logging
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
 __all__ = ["main"]
 
@@ -48,6 +48,13 @@ LIBRARY_LEVELS: Final = {
 """Minimum levels of noisy libraries: kopf logs each attempt of each watch while the API is unavailable."""
 
 
+def _setting(name: str, **attributes: Any) -> Callable[[Callable[..., None]], Callable[..., None]]:  # noqa: ANN401 - click's
+    """Return an option that a variable can set too: KONDUCTOR_LOG_LEVEL for `--log-level`. Its help names that."""
+    variable = "KONDUCTOR_" + name.removeprefix("--").replace("-", "_").upper()
+    attributes["help"] += f" [{variable}]"
+    return click.option(name, envvar=variable, show_default=True, **attributes)
+
+
 @click.group(
     "konductor-controller",
     invoke_without_command=True,
@@ -56,54 +63,42 @@ LIBRARY_LEVELS: Final = {
 )
 @click.option("--redis-url", metavar="URL", help="URL of Redis. [KONDUCTOR_REDIS_URL]")
 @click.option("-n", "--namespace", metavar="NAME", help="Namespace of the controller. [POD_NAMESPACE]")
-@click.option(
+@_setting(
     "--listen",
     metavar="HOST:PORT",
     default=DEFAULT_LISTEN,
-    envvar="KONDUCTOR_LISTEN",
-    show_default=True,
-    help="Address of /healthz, /readyz, /metrics and /status. [KONDUCTOR_LISTEN]",
+    help="Address of /healthz, /readyz, /metrics and /status.",
 )
-@click.option(
+@_setting(
     "--resync",
     metavar="DURATION",
     default="10m",
-    envvar="KONDUCTOR_RESYNC",
-    show_default=True,
-    help="Interval of complete checks of all objects. [KONDUCTOR_RESYNC]",
+    help="Interval of complete checks of all objects.",
 )
-@click.option(
+@_setting(
     "--workers",
     type=click.IntRange(1, 64),
     default=8,
-    envvar="KONDUCTOR_WORKERS",
-    show_default=True,
-    help="Number of objects that are reconciled at once. [KONDUCTOR_WORKERS]",
+    help="Number of objects that are reconciled at once.",
 )
-@click.option(
+@_setting(
     "--metrics-objects",
     type=click.IntRange(0, 100_000),
     default=1_000,
-    envvar="KONDUCTOR_METRICS_OBJECTS",
-    show_default=True,
-    help="Maximum number of objects of each kind with metrics. [KONDUCTOR_METRICS_OBJECTS]",
+    help="Maximum number of objects of each kind with metrics.",
 )
-@click.option(
+@_setting(
     "--tenancy",
     type=click.Choice(("isolated", "shared")),
     default="isolated",
-    envvar="KONDUCTOR_TENANCY",
-    show_default=True,
-    help="Redis user of a namespace: its own, or the controller's. [KONDUCTOR_TENANCY]",
+    help="Redis user of a namespace: its own, or the controller's.",
 )
-@click.option(
+@_setting(
     "--script-rights",
     metavar="WHO",
     default="keep",
-    envvar="KONDUCTOR_SCRIPT_RIGHTS",
-    show_default=True,
     help="Namespaces that may send Lua scripts, as 0.1.0, build 1 does: keep (those that may now), none, all, or "
-    "names with commas. [KONDUCTOR_SCRIPT_RIGHTS]",
+    "names with commas.",
 )
 @click.option(
     "--redis-policy",
@@ -112,13 +107,11 @@ LIBRARY_LEVELS: Final = {
     envvar="KONDUCTOR_REDIS_POLICY",
     help="NetworkPolicy to write, with the namespaces that may connect to Redis. Empty: none. [KONDUCTOR_REDIS_POLICY]",
 )
-@click.option(
+@_setting(
     "--redis-tls",
     type=click.Choice(("none", "given", "own")),
     default="none",
-    envvar="KONDUCTOR_REDIS_TLS",
-    show_default=True,
-    help="Certificate of the Redis of the chart: renewed by the controller (own), or by others. [KONDUCTOR_REDIS_TLS]",
+    help="Certificate of the Redis of the chart: renewed by the controller (own), or by others.",
 )
 @click.option(
     "--redis-maxmemory",
@@ -128,50 +121,40 @@ LIBRARY_LEVELS: Final = {
     help="Memory limit of a Redis that only Konductor uses, as in its configuration. 0: it has other users, too. "
     "[KONDUCTOR_REDIS_MAXMEMORY]",
 )
-@click.option(
+@_setting(
     "--memory-quota",
     metavar="SIZE",
     default="25%",
-    envvar="KONDUCTOR_MEMORY_QUOTA",
-    show_default=True,
     help="Data in Redis above which a namespace is disabled while Redis is nearly full: a percentage of its limit, or "
-    "an amount such as 128mb. 0: none. [KONDUCTOR_MEMORY_QUOTA]",
+    "an amount such as 128mb. 0: none.",
 )
-@click.option(
+@_setting(
     "--connection-quota",
     metavar="NUMBER",
     default="25%",
-    envvar="KONDUCTOR_CONNECTION_QUOTA",
-    show_default=True,
-    help="The same for connections: a percentage of Redis' maxclients, or a number. [KONDUCTOR_CONNECTION_QUOTA]",
+    help="The same for connections: a percentage of Redis' maxclients, or a number.",
 )
-@click.option(
+@_setting(
     "--object-quota",
     type=click.IntRange(1, 1_000_000),
     default=DEFAULT_OBJECTS,
-    envvar="KONDUCTOR_OBJECT_QUOTA",
-    show_default=True,
-    help="Objects that a namespace may have. [KONDUCTOR_OBJECT_QUOTA]",
+    help="Objects that a namespace may have.",
 )
 @click.option(
     "--kubeconfig", metavar="FILE", envvar="KUBECONFIG", help="Kubeconfig for use outside a cluster. [KUBECONFIG]"
 )
 @click.option("--context", metavar="NAME", help="Context of the kubeconfig.")
-@click.option(
+@_setting(
     "--log-level",
     type=click.Choice(LEVELS),
     default="info",
-    envvar="KONDUCTOR_LOG_LEVEL",
-    show_default=True,
-    help="Minimum level of log messages. [KONDUCTOR_LOG_LEVEL]",
+    help="Minimum level of log messages.",
 )
-@click.option(
+@_setting(
     "--log-format",
     type=click.Choice(FORMATS),
     default="text",
-    envvar="KONDUCTOR_LOG_FORMAT",
-    show_default=True,
-    help="Format of log lines. [KONDUCTOR_LOG_FORMAT]",
+    help="Format of log lines.",
 )
 @click.version_option(__version__, message="%(prog)s %(version)s")
 @click.pass_context
