@@ -44,7 +44,10 @@ async def configure(settings: kopf.OperatorSettings, **_: object) -> None:
     settings.persistence.diffbase_storage = NoDiffBase()
     settings.scanning.disabled = True  # it would need rights on all CRDs
     settings.watching.chunk_size = PAGE  # else lists of thousands of objects are in memory as a whole
-    settings.queueing.idle_timeout = 1.0  # else a task for each object that has changed stays for long
+    # The leader's renewals and the probes share kopf's event loop. Without a limit, each turn of the loop would handle
+    # an event of every busy object first.
+    settings.queueing.worker_limit = 16
+    settings.queueing.idle_timeout = 0.002  # an idle worker counts against that limit; with 0, none would read an event
     settings.queueing.exit_timeout = 0.1  # the next leader does not need this replica's last events
     settings.networking.error_backoffs = EndlessBackoffs()
     settings.networking.connect_timeout = 5.0
@@ -102,6 +105,7 @@ async def resource_changed(event: kopf.RawEvent, memo: kopf.Memo, param: Any = N
     """Update the view, which queues the object for `Reconciler.reconcile`, as a nudge from Redis does."""
     controller: Controller = memo.controller
     controller.watch.apply(Resource.of(param, event["object"]), event["type"])
+    await asyncio.sleep(0)  # since Python 3.12, kopf would handle all queued events of an object in one turn
 
 
 # `HttpServer` calls the probes. kopf's own server has a single route, and repeats an answer for ten seconds.

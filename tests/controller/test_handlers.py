@@ -1,5 +1,7 @@
 """kopf's handlers: every kind has one, and nothing that the API answers ends the operator."""
 
+import asyncio
+
 import pytest
 
 from konductor_core.models import SPECS
@@ -44,3 +46,19 @@ async def test_a_failed_discovery_is_repeated(any_server):
         async with stage.controller():
             await stage.shown("b", progress="0/2")
     assert not refusals
+
+
+@pytest.mark.extended
+async def test_a_flood_of_events_leaves_turns_of_the_loop_to_the_election(any_server, monkeypatch):
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
+        for expected in (2, 3):  # the first may be found by a list
+            await stage.api.apply(Kind.BARRIER, "b", {"expected": expected})
+            await stage.shown("b", progress=f"0/{expected}")
+        body, handled = stage.api.found(Kind.BARRIER, "b"), []
+        monkeypatch.setattr(controller.watch, "apply", lambda resource, _: handled.append(resource))
+        for number in range(2_000):
+            metadata = {**body["metadata"], "uid": f"uid-{number % 200}"}
+            await stage.api.announce(resource_of(Kind.BARRIER), "MODIFIED", {**body, "metadata": metadata})
+        while (before := len(handled)) < 2_000:
+            await asyncio.sleep(0)
+            assert len(handled) - before <= 16
