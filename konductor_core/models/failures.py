@@ -32,7 +32,7 @@ class Failure(Named, Model):
         default="", metadata=text("The objects that it waited for when it failed, separated by spaces.", sparse=True)
     )
     exit_code: int = field(default=0, compare=False, metadata=internal())
-    """That of the `container`. Like the next two, it adds nothing to the `reason`, and is for programs."""
+    """The exit code of the `container`, or 0."""
     is_superseded: bool = field(default=False, compare=False, metadata=internal())
     """True if the `onConflict` of a mutex has ended it."""
     short_reason: str = field(default="", compare=False, metadata=internal())
