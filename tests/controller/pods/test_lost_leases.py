@@ -135,7 +135,7 @@ async def test_a_pod_that_goes_on_without_its_lease_is_counted_until_it_ends(ser
         assert "it works on" in await told(stage)
         assert metric in (await stage.get(controller, "/metrics"))[1]
         await pods.end(stage, "p")
-        await eventually(lambda: metric not in controller._metrics_text().decode(), "it is not counted")
+        await eventually(lambda: metric not in controller.metrics_text().decode(), "it is not counted")
 
 
 @pytest.mark.parametrize("what", ["released", "of its program", "before its start", "of its predecessor"])

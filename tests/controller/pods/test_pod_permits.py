@@ -78,9 +78,9 @@ async def test_pods_are_scheduled_one_after_the_other_as_permits_become_free(any
             assert not holder.pending, "the pod has continued the lease"
             await stage.konductor.semaphore("s").release(name)
         await eventually(
-            lambda: b"konductor_unscheduled_seconds_count 3.0" in controller._metrics_text(), "all three are counted"
+            lambda: b"konductor_unscheduled_seconds_count 3.0" in controller.metrics_text(), "all three are counted"
         )
-        assert b"konductor_unscheduled_pods 0.0" in controller._metrics_text()
+        assert b"konductor_unscheduled_pods 0.0" in controller.metrics_text()
 
 
 @pytest.mark.extended
@@ -236,7 +236,7 @@ async def test_any_number_of_pods_costs_one_connection(any_server: Server) -> No
         shown = await waiters(stage)
         assert shown == names[: len(shown)]
         assert len(await connections(stage, any_server)) <= before + 8
-        assert "konductor_unscheduled_pods 200.0" in controller._metrics_text().decode()
+        assert "konductor_unscheduled_pods 200.0" in controller.metrics_text().decode()
 
 
 async def connections(_stage: Stage, server: Server) -> list[Any]:
