@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_46fb918fed"
+NAME: Final = "konductor_3a9712fc58"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

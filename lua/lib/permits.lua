@@ -254,7 +254,8 @@ local function open(id, meta, use)
     calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
     features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
     keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
-    waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0, has_new_spec = false,
+    waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
+    has_new_spec = false,
   }
   keys.note_parent(object)
   OBJECTS[#OBJECTS + 1] = object

@@ -1,5 +1,5 @@
-#!lua name=konductor_46fb918fed
-local LIBRARY = 'konductor_46fb918fed'
+#!lua name=konductor_3a9712fc58
+local LIBRARY = 'konductor_3a9712fc58'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1620,7 +1620,8 @@ extra = tonumber(extra) or 0, grants = tonumber(grants) or 0, expiries = tonumbe
 calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
 features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
 keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
-waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0, has_new_spec = false,
+waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
+has_new_spec = false,
 }
 keys.note_parent(object)
 OBJECTS[#OBJECTS + 1] = object
