@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import signal
 from typing import TYPE_CHECKING, Any, Self
 
@@ -36,6 +37,24 @@ class _Abrupt(aiohttp.test_utils.RawTestServer):
         if self.runner is not None:
             self.runner._shutdown_timeout = 0.05
         await super().close()
+
+
+_DESCENDANTS = contextvars.ContextVar("descendants", default=None)
+
+
+def _tracked_task(loop, coroutine, **options):
+    task = asyncio.Task(coroutine, loop=loop, **options)
+    if (descendants := _DESCENDANTS.get()) is not None:
+        descendants.add(task)
+        task.add_done_callback(descendants.discard)
+    return task
+
+
+async def _spawn(descendants, **arguments):
+    """Start kopf, and keep all tasks that follow from it in a set. Those of its discovery outlive their parent."""
+    asyncio.get_running_loop().set_task_factory(_tracked_task)
+    _DESCENDANTS.set(descendants)
+    return await kopf.spawn_tasks(**arguments)
 
 
 class Stage:
@@ -101,7 +120,8 @@ class Stage:
         controller = Controller(self.settings(**settings), configuration or Configuration(host=self.api_url))
         arguments, started = operator_arguments(controller), asyncio.Event()
         # At its end, `kopf.operator` would also cancel the tasks of the test, of the API and of other replicas.
-        tasks = await kopf.spawn_tasks(**arguments, ready_flag=started)
+        descendants = set()
+        tasks = await asyncio.create_task(_spawn(descendants, **arguments, ready_flag=started))
         for number in (signal.SIGINT, signal.SIGTERM):  # they are for pytest
             asyncio.get_running_loop().remove_signal_handler(number)
         await started.wait()
@@ -110,7 +130,7 @@ class Stage:
             yield controller
             assert not any(task.done() for task in (replica, *tasks)), "the controller has ended early"
         finally:
-            for stopped in ([replica], tasks):
+            for stopped in ([replica], tasks, descendants):
                 for task in stopped:
                     task.cancel()
                 await asyncio.gather(*stopped, return_exceptions=True)
