@@ -8,7 +8,10 @@ Names are imported when they are first used: making these classes takes longer t
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import TYPE_CHECKING, Final
+
+from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from konductor_core.models.barrier import Arrival, BarrierPhase, BarrierSpec, BarrierStatus
@@ -78,65 +81,14 @@ __all__ = [
     "Waiter",
 ]
 
-_WHERE: Final = {
-    "SPECS": "registry",
-    "STATUSES": "registry",
-    "Arrival": "barrier",
-    "BarrierPhase": "barrier",
-    "BarrierSpec": "barrier",
-    "BarrierStatus": "barrier",
-    "Check": "gate",
-    "Condition": "gate",
-    "Event": "objects",
-    "Failure": "failures",
-    "GateOverride": "gate",
-    "GatePhase": "gate",
-    "GateSpec": "gate",
-    "GateStatus": "gate",
-    "GateVerdict": "gate",
-    "Holder": "permits",
-    "LeaseMember": "permits",
-    "LeasePhase": "lease",
-    "LeaseSpec": "lease",
-    "LeaseStatus": "lease",
-    "Listener": "objects",
-    "LockSpec": "permits",
-    "Member": "waitgroup",
-    "Model": "base",
-    "MutexPhase": "mutex",
-    "MutexSpec": "mutex",
-    "MutexStatus": "mutex",
-    "NamespaceUse": "permits",
-    "OnConflict": "mutex",
-    "OnFailure": "failures",
-    "OncePhase": "once",
-    "OnceSpec": "once",
-    "OnceStatus": "once",
-    "Override": "semaphore",
-    "Pause": "pauses",
-    "PermitStatus": "permits",
-    "Policy": "permits",
-    "RWMutexPhase": "rwmutex",
-    "RWMutexSpec": "rwmutex",
-    "RWMutexStatus": "rwmutex",
-    "SemaphorePhase": "semaphore",
-    "SemaphoreSpec": "semaphore",
-    "SemaphoreStatus": "semaphore",
-    "Spec": "base",
-    "Status": "objects",
-    "WaitGroupPhase": "waitgroup",
-    "WaitGroupSpec": "waitgroup",
-    "WaitGroupStatus": "waitgroup",
-    "Waiter": "permits",
-}
+_MODULES: Final = ("base", "objects", "pauses", "failures", "permits", *(kind.key for kind in Kind), "registry")
+"""Where a name is looked for. Each module comes after those that it imports."""
 
 if not TYPE_CHECKING:  # a type checker would take any name for one of these
 
     def __getattr__(name: str) -> object:
-        if name not in _WHERE:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from importlib import import_module
-
-        value = getattr(import_module(f"{__name__}.{_WHERE[name]}"), name)
-        globals()[name] = value
-        return value
+        for module in _MODULES if name in __all__ else ():
+            if value := vars(import_module(f"{__name__}.{module}")).get(name):
+                globals()[name] = value
+                return value
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -373,7 +373,7 @@ def test_json_names_are_camel_case_and_unique(model: type[Model]) -> None:
 
 
 def test_every_public_name_is_found_in_its_module() -> None:
-    assert sorted(models._WHERE) == sorted(models.__all__)
+    assert [name for name in models.__all__ if not hasattr(models, name)] == []
     with pytest.raises(AttributeError, match="no attribute 'BarierSpec'"):
         models.__getattr__("BarierSpec")
 
