@@ -7,20 +7,17 @@ the pod's own acquire container has continued the lease.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.flows.acquisition.permits import AcquireRequest, Reply, refusal
 from konductor_core.flows.protocol.steps import Call, Flow
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values.members import JobStamp
 from konductor_core.values.process import Owner
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-
-    from konductor_core.storage.keys import ObjectKeys
 
 __all__ = ["Standing", "ask", "cancel", "heartbeat", "pod_of", "request_for"]
 
@@ -43,32 +40,10 @@ class Standing(NamedTuple):
     look_ms: int
 
 
-def request_for(
-    objects: tuple[ObjectKeys, ...],
-    permits: tuple[int, ...],
-    holder: str,
-    *,
-    pod: str,
-    uid: str,
-    ttl_ms: int | None,
-    priority: int,
-    job: JobStamp = JobStamp(),  # noqa: B008 - immutable
-    is_hold: bool = False,
-    installation: str = "",
-) -> AcquireRequest:
-    """Return the request of a pod, the same as its acquire container will make."""
-    return AcquireRequest(
-        objects,
-        permits,
-        holder,
-        ttl_ms=ttl_ms,
-        endless=True,
-        priority=priority,
-        owner=Owner(pod=pod, uid=uid, installation=installation),
-        request=PREFIX + uid,
-        job=job,
-        is_hold=is_hold,
-    )
+def request_for(*asked: Any, pod: str, uid: str, installation: str = "", **terms: Any) -> AcquireRequest:  # noqa: ANN401
+    """Return the request of a pod, the same as its acquire container will make. Takes what `AcquireRequest` does."""
+    owner = Owner(pod=pod, uid=uid, installation=installation)
+    return AcquireRequest(*asked, endless=True, owner=owner, request=PREFIX + uid, **terms)
 
 
 def pod_of(request: str) -> str:
