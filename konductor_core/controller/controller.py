@@ -11,7 +11,6 @@ import logging
 from collections import defaultdict
 from contextlib import suppress
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
@@ -58,9 +57,9 @@ from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Namespace, View
 from konductor_core.controller.watches.watching import Watch, WatchEnded
-from konductor_core.controller.work_queue import WorkQueue
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.kube_client import ApiUnavailable, Scope
+from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.settings.redis_url import with_client_name
 from konductor_core.values.identity import Kind, ObjectRef
@@ -113,13 +112,7 @@ class Controller:
 
     def _compose(self) -> None:
         settings, view, api, store = self._settings, self.view, self.api, self.store
-        self.queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._reconcile,
-            workers=settings.workers,
-            outages=(Unavailable, ApiUnavailable),
-            group=attrgetter("namespace"),
-            observe=self._observe_work,
-        )
+        self.queue = object_queue(self._reconcile, workers=settings.workers, observe=self._observe_work)
         add = self.queue.add
         self._notices = notices = Notices(api, store, settings.instance)
         self.redis_users = RedisUsers(self._redis, lambda: view.installation)

@@ -13,14 +13,17 @@ from collections.abc import Hashable
 from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
-from konductor_core.errors import KonductorError
+from konductor_core.errors import KonductorError, Unavailable
+from konductor_core.kube_client import ApiUnavailable
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-__all__ = ["WorkQueue"]
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["WorkQueue", "object_queue"]
 
 log = logging.getLogger(__name__)
 
@@ -257,3 +260,8 @@ class WorkQueue(Generic[K]):
                 exc_info=None if known else error,
             )
         return delay
+
+
+def object_queue(work: Callable[[ObjectRef], Awaitable[float | None]], **options: Any) -> WorkQueue[ObjectRef]:  # noqa: ANN401
+    """Return a queue in which namespaces take turns, and which retries during outages of Redis and of the API."""
+    return WorkQueue(work, group=lambda ref: ref.namespace, outages=(Unavailable, ApiUnavailable), **options)

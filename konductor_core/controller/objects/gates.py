@@ -10,21 +10,19 @@ import asyncio
 import logging
 from collections import defaultdict
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final, cast
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.projection import Problem
 from konductor_core.controller.watches.reflector import NamespaceReflectors
 from konductor_core.controller.watches.view import GateSubject
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import InvalidInput, Unavailable
+from konductor_core.controller.work_queue import object_queue
+from konductor_core.errors import InvalidInput
 from konductor_core.flows.opening.gates import evaluate, in_run
 from konductor_core.flows.reading.snapshots import read_keys
 from konductor_core.gates import evaluate as gates
 from konductor_core.gates.cycles import CycleSearch
 from konductor_core.gates.facts import FACTS, Fact, fact_of
-from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import GateStatus
 from konductor_core.values.identity import Kind, ObjectRef
 
@@ -63,9 +61,7 @@ class GateController:
         self._watches = NamespaceReflectors(
             api, view.workloads, {kind: partial(GateSubject.of, kind) for kind in FACTS}
         )
-        self._queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._work, group=attrgetter("namespace"), outages=(Unavailable, ApiUnavailable)
-        )
+        self._queue = object_queue(self._work)
         view.workloads.listeners.append(self._fact_changed)
         view.namespaces.listeners.append(self._namespace_changed)
 

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.lost_leases import cause_of
-from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.pods.reclaim import ALL_HOLDERS
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.acquisition.leases import pod_of_loss
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.protocol import objects
@@ -46,7 +46,7 @@ class LeaseAudit:
         self._view = view
         self._store = store
         self._lost_leases = lost_leases
-        self._queue = pod_queue(self._work, workers=2)
+        self._queue = object_queue(self._work, workers=2)
         self._untraced: dict[ObjectRef, str] = {}
         """The uid of each pod that lacked a lease at the last look, without a trace of its end."""
         view.pods.listeners.append(self._pod_changed)

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.pods.stopping import stop_pod
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.acquisition.leases import pod_of_loss, reason_of_loss
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models import PermitStatus
@@ -65,7 +65,7 @@ class LostLeases:
         self._nodes = nodes
         self._api = api
         self._notices = notices
-        self._queue = pod_queue(self._work, workers=4)
+        self._queue = object_queue(self._work, workers=4)
         self._held: defaultdict[str, dict[ObjectRef, _Lease]] = defaultdict(dict)
         """The leases of each pod by its uid."""
         self._objects: defaultdict[ObjectRef, _Object] = defaultdict(_Object)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.pods.pod_queue import pod_queue
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout, WouldBlock
 from konductor_core.pods.annotations import ARRIVES
 
@@ -30,7 +30,7 @@ class PodFailures:
     def __init__(self, view: View, notices: Notices) -> None:
         self._view = view
         self._notices = notices
-        self._queue = pod_queue(self._work, workers=2)
+        self._queue = object_queue(self._work, workers=2)
         self._due: dict[ObjectRef, tuple[Pod, str, str]] = {}
         self._active = False
         view.pods.listeners.append(self._pod_changed)

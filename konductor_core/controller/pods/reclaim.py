@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.holdings import Holding, Holdings, is_complete
 from konductor_core.controller.pods.known_pods import KnownPods
-from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.watches.view import Pod
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import presence, upkeep
 from konductor_core.kube_client import ApiUnavailable
@@ -72,7 +72,7 @@ class Reclaim:
         """Pods that are not in the view: the uid that the API had for each when it was asked, the latest last."""
         self._incomplete: set[ObjectRef] = set()
         self._wanted = asyncio.Event()
-        self._queue = pod_queue(self._work, workers=4, longest_spacing=LONGEST_SPACING)
+        self._queue = object_queue(self._work, workers=4, longest_spacing=LONGEST_SPACING)
         view.pods.listeners.append(self._pod_changed)
 
     async def run(self) -> None:

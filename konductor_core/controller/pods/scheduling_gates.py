@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.pod_permits import TAKEN, PodPermits
-from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.watches.view import Pod
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import Conflict, Missing
@@ -78,7 +78,7 @@ class SchedulingGates:
         self._store = store
         self._notices = notices
         self._waited = waited
-        self._queue = pod_queue(self._work, workers=8, spacing=0.02)
+        self._queue = object_queue(self._work, workers=8, spacing=0.02)
         self.permits = PodPermits(view, api, store, notices, self._queue.add, nodes=nodes)
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
         self._phases: dict[ObjectRef, tuple[str, int | None]] = {}

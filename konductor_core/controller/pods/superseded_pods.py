@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from konductor_core.controller.pods.pod_queue import pod_queue
 from konductor_core.controller.pods.stopping import stop_pod
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models import MutexStatus
 from konductor_core.values.identity import ObjectRef
@@ -30,7 +30,7 @@ class SupersededPods:
         self._view = view
         self._api = api
         self._notices = notices
-        self._queue = pod_queue(self._work, workers=4)
+        self._queue = object_queue(self._work, workers=4)
         self._due: dict[ObjectRef, MutexStatus] = {}
         """The mutex that asks each pod to stop."""
 

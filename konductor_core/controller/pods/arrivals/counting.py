@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.arrivals import ledger as memory
 from konductor_core.controller.pods.arrivals.epochs import Epochs
-from konductor_core.controller.work_queue import WorkQueue
+from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import BelowZero, InvalidInput, NotFound, Unavailable
 from konductor_core.explain.live.graph import failures
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.opening import barriers
-from konductor_core.kube_client import ApiError, ApiUnavailable
+from konductor_core.kube_client import ApiError
 from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.participants import Participant
@@ -58,14 +58,7 @@ class Arrivals:
         self._notices = notices
         self._blocked = blocked
         self._epochs = Epochs(api, store)
-        self._queue: WorkQueue[ObjectRef] = WorkQueue(
-            self._work,
-            workers=8,
-            spacing=0.02,
-            longest_spacing=0.1,
-            group=attrgetter("namespace"),
-            outages=(Unavailable, ApiUnavailable),
-        )
+        self._queue = object_queue(self._work, workers=8, spacing=0.02, longest_spacing=0.1)
         self._crowded: set[str] = set()
         self._unreported: set[ObjectRef] = set()
         self._seen_epochs: dict[ObjectRef, str] = {}
