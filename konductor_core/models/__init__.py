@@ -11,8 +11,6 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.values.identity import Kind
-
 if TYPE_CHECKING:
     from konductor_core.models.barrier import Arrival, BarrierPhase, BarrierSpec, BarrierStatus
     from konductor_core.models.base import Model, Spec
@@ -81,14 +79,28 @@ __all__ = [
     "Waiter",
 ]
 
-_MODULES: Final = ("base", "objects", "pauses", "failures", "permits", *(kind.key for kind in Kind), "registry")
-"""Where a name is looked for. Each module comes after those that it imports."""
+_MODULES: Final = {
+    "barrier": "Arrival BarrierPhase BarrierSpec BarrierStatus",
+    "base": "Model Spec",
+    "failures": "Failure OnFailure",
+    "gate": "Check Condition GateOverride GatePhase GateSpec GateStatus GateVerdict",
+    "lease": "LeasePhase LeaseSpec LeaseStatus",
+    "mutex": "MutexPhase MutexSpec MutexStatus OnConflict",
+    "objects": "Event Listener Status",
+    "once": "OncePhase OnceSpec OnceStatus",
+    "pauses": "Pause",
+    "permits": "Holder LeaseMember LockSpec NamespaceUse PermitStatus Policy Waiter",
+    "registry": "SPECS STATUSES",
+    "rwmutex": "RWMutexPhase RWMutexSpec RWMutexStatus",
+    "semaphore": "Override SemaphorePhase SemaphoreSpec SemaphoreStatus",
+    "waitgroup": "Member WaitGroupPhase WaitGroupSpec WaitGroupStatus",
+}
 
 if not TYPE_CHECKING:  # a type checker would take any name for one of these
 
     def __getattr__(name: str) -> object:
-        for module in _MODULES if name in __all__ else ():
-            if value := vars(import_module(f"{__name__}.{module}")).get(name):
-                globals()[name] = value
-                return value
+        for module, names in _MODULES.items():
+            if name in names.split():
+                globals()[name] = getattr(import_module(f"{__name__}.{module}"), name)
+                return globals()[name]
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
