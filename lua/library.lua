@@ -32,6 +32,8 @@
 --@include lib/leases
 --@include lib/acquires
 --@include lib/membership
+--@include lib/hold_pods
+--@include lib/hold_records
 --@include lib/holds
 --@include lib/newest
 --@include lib/requests
@@ -47,6 +49,7 @@
 --@include permit_renew
 --@include permit_reclaim
 --@include permit_hold
+--@include permit_hold_record
 --@include permit_lost
 --@include permit_read
 --@include awaited_read

@@ -1,7 +1,8 @@
 -- Acquires permits of one object or several, all or nothing. The same call with the same request id keeps a waiter's
 -- place, confirms a grant made while it waited, or repeats the reply. A parked request is always queued first.
 -- Of the options, `client` tells members in one pod or on one host apart; `work` and `time` are those of lib/conflicts;
--- with `hold`, the leases outlast the pod: see lib/holds. `installation` is that of lib/pod_notes.
+-- with `hold`, the leases outlast the pod: see lib/holds, and `PodRole` in values/members.py for the options that go
+-- with it. `installation` is that of lib/pod_notes.
 -- `ended` has the clients that give way to this one, one on each line. A request for a `block` never shrinks a lease
 -- that its client holds.
 -- KEY: object
@@ -36,7 +37,11 @@
 --@import turns: serve
 
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
-local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
+local NUMBER_OPTIONS = {hold = true, parallelism = true, time = true}
+local TEXT_OPTIONS = {
+  block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
+  work = true,
+}
 
 -- Opens the objects of a request, and creates the keys among them.
 local function open_items(asked)
@@ -50,7 +55,7 @@ local function read_pairs(asked)
   for i = 11, #ARGV, 2 do
     local name = ARGV[i - 1]
     asked.is_plain = asked.is_plain and plain.OPTIONS[name]
-    if name == 'time' or name == 'hold' then
+    if NUMBER_OPTIONS[name] then
       asked[name] = whole(i, name, 0)
     elseif TEXT_OPTIONS[name] then
       asked[name] = ARGV[i]
@@ -291,11 +296,13 @@ end
 
 -- Decides for a pod of a hold. It queues only for what the hold lacks, and then joins all leases.
 local function decide_for_hold(asked)
-  local code, object = holds.objection(asked)
+  asked.step, asked.job, asked.index = asked.step or '', asked.job or '', asked.index or ''
+  asked.parallelism = asked.parallelism or 1
+  local code, object, next_change = holds.objection(asked)
   if code then
-    return code, object
+    return code, object, next_change
   end
-  local all, next_change = asked.items
+  local all = asked.items
   asked.items = holds.lacking(asked)
   drop_outdated(asked)
   code, object, next_change = decide(asked)
@@ -303,9 +310,19 @@ local function decide_for_hold(asked)
     asked.items, CALLER_TOKENS = all, false
     code, object, next_change = continue(asked)
   end
-  for _, item in ipairs(code == GRANTED and not is_parked(asked.id) and all or {}) do
-    if not item.object.window then
-      holds.begin(item.object, asked.holder)
+  local joins = code == GRANTED and not is_parked(asked.id)
+  if joins then
+    -- This call may have given the hold's slot to a waiter ahead of it. The client then returns its grant.
+    local refusal, at, again = holds.objection(asked)
+    if refusal then
+      return refusal, at, again
+    end
+  end
+  for _, item in ipairs(all) do
+    if item.hold and joins then
+      holds.join(item.hold, asked)
+    elseif item.hold and code == QUEUED then
+      holds.queue(item.hold, asked)
     end
   end
   return code, object, next_change
@@ -420,8 +437,10 @@ operation('permit_acquire', GROWS, function()
   if code == QUEUED and not object.epoch then
     code = ABSENT
   end
+  local is_blocked_in_pod = asked.uid ~= '' and not asked.hold and (code == QUEUED or code == REFUSED)
   -- The class Reply in flows/acquisition/requests.py describes these fields.
-  return records.append({code, next_change}, {
+  return records.append(records.append({code, next_change}, asked.remarks or {}), {
+    own_hold = is_blocked_in_pod and holds.of_pod(object, asked),
     object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
     permits = object.permits, now_ms = text(NOW), retry_after_ms = code == REFUSED and retry_after(asked),
     cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),

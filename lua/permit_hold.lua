@@ -1,47 +1,47 @@
 -- Renews or ends the lease of a hold. `seen` is from the last reply, or 0. `keep` lists the hold again with it, after a
--- loss of data. `end` forgets the hold, and `give-up` leaves it listed as lost; both only if no pod has joined since.
+-- loss of data. `give-up` makes the hold lost. Any other action is the outcome of its Job or barrier, after which the
+-- record stays for `memory` ms. Both act only if no pod has joined since.
 -- KEY: object
--- ARGV: holder action seen
--- REPLY: code next_change_ms seen ttl
+-- ARGV: holder action seen memory
+-- REPLY: code next_change_ms seen ttl granted_ms
 -- GUARANTEE: never revives a lease that has ended; never ends one while it has a member.
 
 --@import finish: finish
+--@import hold_records: hold_records
 --@import holds: holds
 --@import keys: USES
 --@import leases: moment_after
---@import legacy: legacy
 --@import membership: membership
 --@import permits: object_for
 
-local function keep(object, holder, lease, seen)
-  if lease then
-    membership.prolong(lease, moment_after(lease.ttl))
-    holds.note(object, holder, NOW)
-    return RENEWED, NOW
-  elseif seen == 0 then
-    return ABSENT, 0
+local function keep(hold, known)
+  if hold.state == 'active' then
+    membership.prolong(hold.lease, moment_after(hold.lease.ttl))
+    hold_records.tend(hold, NOW)
+    hold_records.save(hold)
+    return RENEWED
+  elseif hold.seen or (known ~= 0 and not hold.token) then
+    hold_records.tend(hold, hold.seen or known)
+    hold = hold_records.load(hold.object, hold.holder)
+    hold_records.save(hold)
+    return hold.state == 'superseded' and SUPERSEDED or LOST
   end
-  holds.note(object, holder, seen)
-  local _, is_superseded = legacy.read_hold_score(seen)
-  return is_superseded and SUPERSEDED or LOST, seen
+  return ABSENT
 end
 
 operation('permit_hold', FREES, function()
-  local holder, action, known = ARGV[1], ARGV[2], whole(3, 'seen', -2 ^ 53)
-  local object = object_for(USES)
-  local lease, seen = holds.lease_of(object, holder), holds.seen(object, holder) or known
-  local code = UNCHANGED
+  local action, known, memory = ARGV[2], whole(3, 'seen', -2 ^ 53), whole(4, 'memory', 1)
+  local hold = hold_records.load(object_for(USES), ARGV[1])
+  local code = RELEASED
   if action == 'keep' then
-    code, seen = keep(object, holder, lease, seen)
-  elseif seen == known then
-    code = RELEASED
-    if lease then
-      holds.let_go(lease, action == 'end' and 'its hold has ended' or 'its hold was given up')
-    end
-    if action == 'end' then
-      holds.forget(object, holder)
-    end
+    code = keep(hold, known)
+  elseif hold.seen and hold.seen ~= known then
+    code = UNCHANGED
+  elseif action == 'give-up' then
+    holds.let_go(hold, 'its hold was given up')
+  elseif hold.seen then
+    holds.finish(hold, action, memory)
   end
   finish()
-  return {code, -1, text(seen), lease and lease.ttl or 0}
+  return {code, -1, text(hold.seen or known), hold.lease and hold.lease.ttl or 0, text(tonumber(hold.granted) or NOW)}
 end)

@@ -1,13 +1,13 @@
 -- Restores an object that Redis has lost, from its last status: its epoch, each lease for one more ttl, and a
 -- completion. No key and no slot is granted during `delay`. The `members` of a holder are names, one on each line.
 -- KEY: object
--- ARGV: owner labels within delay (field value)* + state (field value)* (+ holders (field value)*)*
+-- ARGV: owner labels within delay (field value)* + state (field value)* (+ holders|holds (field value)*)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
 
 --@import finish: finish, next_moment
 --@import guests: pod_fields
---@import holds: holds
+--@import hold_records: hold_records
 --@import journal: record, set, wake
 --@import keys: keys
 --@import leases: add_lease, moment_after, set_permits
@@ -77,7 +77,7 @@ local function bring_back(object, lease)
     call('HSET', twin, MEMBER .. member, end_of(moment))
   end
   if lease.hold then
-    holds.note(object, lease.holder, NOW)
+    hold_records.tend({lock = object.id, holder = lease.holder}, NOW)
   end
   if moment ~= math.huge then
     call('PEXPIREAT', twin, text(moment))
@@ -119,6 +119,11 @@ local function revive(object, lost)
     if is_in_use(object, lease) then
       bring_back(object, lease)
       restored = restored + 1
+    end
+  end
+  for _, hold in ipairs(lost.lists.holds or {}) do
+    if hold.lock and hold.holder and hold.state and may_go_on() then
+      hold_records.restore(hold)
     end
   end
   set(object, 'token', text(object.token))

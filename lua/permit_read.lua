@@ -5,6 +5,7 @@
 -- GUARANTEE: consistent within itself; lists are bounded, totals are not.
 
 --@import finish: finish, next_moment
+--@import hold_records: hold_records
 --@import journal: read_fields
 --@import listeners: listeners_of, listening
 --@import membership: membership
@@ -106,12 +107,13 @@ operation('permit_read', FREES, function()
   end
   local opened = #OBJECTS
   local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the queue
+  local holds = not object.parent and hold_records.tabulate(object, holders_limit)
   if #OBJECTS > opened then
-    finish() -- they have left the queues of further objects
+    finish() -- waiters have left the queues of further objects, and holds have opened their keys
   end
   local reply = {READ, until_moment(next_moment(object))}
   local snapshot = {
-    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters,
+    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
     waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
   }
   if not object.window then -- a start is not held

@@ -98,6 +98,7 @@ def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:
 def _fields() -> str:
     """Return the Lua tables `FIELDS` and `IS_NUMBER`."""
     groups: dict[str, list[type[Model]]] = {"holder": [models.Holder], "arrival": [models.Arrival, models.Member]}
+    groups["hold"] = [models.Hold]
     for kind, status in models.STATUSES.items():
         mechanism = "permit" if issubclass(status, models.PermitStatus) else kind.key
         groups.setdefault(f"{mechanism}_spec", []).append(models.SPECS[kind])

@@ -115,31 +115,31 @@ spec:
             type: object
             description: The state that the controller observed last.
             properties:
-              key: &id001
+              key: &id002
                 description: For a keyed object, the key that this status describes.
                 type: string
-              epoch: &id002
+              epoch: &id003
                 description: The epoch of the object. A new epoch starts with nothing held and nothing arrived.
                 type: string
-              createdAt: &id003
+              createdAt: &id004
                 description: The time at which this epoch began.
                 type: string
                 format: date-time
-              ttl: &id004
+              ttl: &id005
                 description: The TTL of a lease unless it is renewed; 0 means until it is released.
                 type: string
-              keyed: &id005
+              keyed: &id006
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
-              keyTTL: &id006
+              keyTTL: &id007
                 description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
                   leases; otherwise 168h.
                 type: string
-              maxBypass: &id007
+              maxBypass: &id008
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
                   forever is no limit.
                 type: string
-              onConflict: &id008
+              onConflict: &id009
                 description: What a request does that finds the mutex held. With Queue, the default, it waits. With Skip it
                   ends at once. With KeepNewest it waits, and ends all older waiters. With Replace it also asks the holder
                   to stop.
@@ -149,15 +149,15 @@ spec:
                 - Skip
                 - KeepNewest
                 - Replace
-              waiting: &id009
+              waiting: &id010
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id010
+              holdersTotal: &id011
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id011
+              holders: &id012
                 description: The holders.
                 type: array
                 items:
@@ -177,7 +177,7 @@ spec:
                       description: The names of its permits, if they have names.
                       type: array
                       x-kubernetes-list-type: set
-                      items:
+                      items: &id001
                         type: string
                         pattern: ^[^\s,]+$
                         maxLength: 128
@@ -241,7 +241,7 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
-              waiters: &id012
+              waiters: &id013
                 description: The waiters.
                 type: array
                 items:
@@ -299,7 +299,7 @@ spec:
                           client:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
-              namespaces: &id013
+              namespaces: &id014
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -316,7 +316,98 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              pauses: &id014
+              holds: &id015
+                description: The last 50 holds of the object and its keys, incomplete ones first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    holder:
+                      description: The holder, which names the Job or barrier that ends the hold.
+                      type: string
+                    lock:
+                      description: The object with its key, such as mutex/staging.
+                      type: string
+                    state:
+                      description: The state.
+                      type: string
+                      enum:
+                      - waiting
+                      - active
+                      - finished
+                      - lost
+                      - superseded
+                    run:
+                      description: The run of its pods.
+                      type: string
+                    outcome:
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      type: string
+                    since:
+                      description: The time of its first request.
+                      type: string
+                      format: date-time
+                    grantedAt:
+                      description: The start of its last lease.
+                      type: string
+                      format: date-time
+                    endedAt:
+                      description: When it was last active; absent while it is.
+                      type: string
+                      format: date-time
+                    token:
+                      description: The token of its last lease, or 0.
+                      type: integer
+                      format: int64
+                    slots:
+                      description: The slots of that lease.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items: *id001
+                    room:
+                      description: The permits that this lease has left to others.
+                      type: integer
+                      format: int64
+                    overtakenBy:
+                      description: The first holder since then that the lease would have excluded.
+                      type: string
+                    steps:
+                      description: Its first 100 steps, in the order in which they joined.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          job:
+                            description: The Job of its first attempt, if it has one.
+                            type: string
+                          name:
+                            description: 'The name that its attempts share: of a Job, arrival or pod.'
+                            type: string
+                    pods:
+                      description: Its pods.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          name:
+                            description: The name of the pod.
+                            type: string
+                          state:
+                            description: joined, left, or replacing while it waits for an earlier attempt to end.
+                            type: string
+                          index:
+                            description: Its completion index.
+                            type: string
+                          step:
+                            description: The name of its step.
+                            type: string
+                    unlisted:
+                      description: True if it has had pods that are not listed.
+                      type: boolean
+              pauses: &id016
                 description: The pauses of the object and of the key, the one that ends last first.
                 type: array
                 items:
@@ -339,33 +430,33 @@ spec:
                       description: The end time; absent if it lasts until a resume.
                       type: string
                       format: date-time
-              counters: &id015
+              counters: &id017
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              newest: &id016
+              newest: &id018
                 description: With onConflict, the holder of the newest request.
                 type: string
-              newestAt: &id017
+              newestAt: &id019
                 description: The time of its Job, else that of the request.
                 type: string
                 format: date-time
-              newestUid: &id018
+              newestUid: &id020
                 description: The uid of its Job or pod.
                 type: string
-              phase: &id019
+              phase: &id021
                 type: string
                 enum:
                 - Unlocked
                 - Locked
                 - Paused
                 description: Paused in a pause, Locked while it has a holder, else Unlocked.
-              holder: &id020
+              holder: &id022
                 type: string
                 description: The holder; absent if there is none.
-              token: &id021
+              token: &id023
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
@@ -375,27 +466,28 @@ spec:
                 items:
                   type: object
                   properties:
-                    key: *id001
-                    epoch: *id002
-                    createdAt: *id003
-                    ttl: *id004
-                    keyed: *id005
-                    keyTTL: *id006
-                    maxBypass: *id007
-                    onConflict: *id008
-                    waiting: *id009
-                    holdersTotal: *id010
-                    holders: *id011
-                    waiters: *id012
-                    namespaces: *id013
-                    pauses: *id014
-                    counters: *id015
-                    newest: *id016
-                    newestAt: *id017
-                    newestUid: *id018
-                    phase: *id019
-                    holder: *id020
-                    token: *id021
+                    key: *id002
+                    epoch: *id003
+                    createdAt: *id004
+                    ttl: *id005
+                    keyed: *id006
+                    keyTTL: *id007
+                    maxBypass: *id008
+                    onConflict: *id009
+                    waiting: *id010
+                    holdersTotal: *id011
+                    holders: *id012
+                    waiters: *id013
+                    namespaces: *id014
+                    holds: *id015
+                    pauses: *id016
+                    counters: *id017
+                    newest: *id018
+                    newestAt: *id019
+                    newestUid: *id020
+                    phase: *id021
+                    holder: *id022
+                    token: *id023
               keysTotal:
                 type: integer
                 format: int64

@@ -6,6 +6,7 @@ joined in between.
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
@@ -13,39 +14,65 @@ from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.maintenance.upkeep import count_waiter
 from konductor_core.flows.opening.latches import LEAVE
+from konductor_core.flows.protocol.objects import events
+from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Command, Flow
+from konductor_core.flows.protocol.unreadable import reads
 from konductor_core.flows.reading.snapshots import read_barrier
+from konductor_core.models.holds import Hold, HoldOutcome
+from konductor_core.models.storing import decoder
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import legacy
 from konductor_core.values.amounts import leased_object
-from konductor_core.values.durations import SECOND
+from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from konductor_core.models import BarrierStatus
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["TendedHold", "Verdict", "barrier_of", "conclude", "judge_barrier", "list_holds", "renew"]
+__all__ = [
+    "TendedHold",
+    "Verdict",
+    "barrier_of",
+    "conclude",
+    "judge_barrier",
+    "list_holds",
+    "note_unstarted",
+    "read_hold",
+    "renew",
+    "start_again",
+]
 
 HOLD: Final = FUNCTIONS["permit_hold"]
+RECORD: Final = FUNCTIONS["permit_hold_record"]
 HOLDS_READ: Final = 20_000
 """The most leases of holds that are renewed in one namespace."""
 LONGEST_PAUSE: Final = 15.0
 """Seconds between two looks at a hold, at most."""
 
-Verdict: TypeAlias = Literal["keep", "end", "give-up"]
-"""A hold that is given up counts as lost for later pods."""
+MEMORY_MS: Final = 168 * HOUR
+"""How long the record of a hold outlives its Job, or a barrier without keys."""
+EVENTS_READ: Final = 100
+
+Verdict: TypeAlias = Literal["keep", "give-up"] | HoldOutcome
+"""A hold that is given up counts as lost for later pods. An outcome ends it."""
+
+_BY_PHASE: Final[dict[str, Verdict]] = {"Waiting": "keep", "Open": "Opened", "Failed": "Failed"}
 
 
 @dataclass(slots=True)
 class TendedHold:
     """A hold. `seen` has its objects, each with the time at which Redis last knew of its lease, or 0.
 
-    `pause` is the time in seconds until its next renewal.
+    `pause` is the time in seconds until its next renewal. `granted_ms` is the start of its first lease, and
+    `barrier_epoch` that of its barrier at the last look.
     """
 
     namespace: str
@@ -53,10 +80,38 @@ class TendedHold:
     seen: dict[ObjectKeys, int] = field(default_factory=dict)
     is_held: bool = False
     pause: float = LONGEST_PAUSE
+    granted_ms: float = math.inf
+    barrier_epoch: str = ""
+    memory_ms: int = MEMORY_MS
 
     def call(self, keys: ObjectKeys, action: Verdict) -> Call:
         """Return the call that renews or ends one of its leases."""
-        return Call(HOLD, keys.meta, (self.holder, action, self.seen[keys]))
+        return Call(HOLD, keys.meta, (self.holder, action, self.seen[keys], self.memory_ms))
+
+
+@reads
+def _on_record(keys: ObjectKeys, holder: str, action: str, uid: str = "") -> Flow[Hold | None]:
+    answer = yield Call(RECORD, keys.meta, (holder, action, uid))
+    return next(map(decoder(Hold), rows_of(to_record(answer.reply, 2), "holds")), None)
+
+
+def read_hold(keys: ObjectKeys, holder: str) -> Flow[Hold | None]:
+    """Return the record of a hold at an object or key, also if no status lists it any more."""
+    return _on_record(keys, holder, "read")
+
+
+def start_again(keys: ObjectKeys, holder: str, *, anew: bool) -> Flow[Hold | None]:
+    """Let the next pod of a hold that has ended queue again. If `anew`, it does not matter who has had the lock."""
+    return _on_record(keys, holder, "restart" if anew else "resume")
+
+
+def note_unstarted(locks: Iterable[ObjectRef], holder: str, uid: str) -> Flow[None]:
+    """Record that a pod ends without having run its app. A hold that has had only such pods gives way."""
+    for ref in locks:
+        with suppress(InvalidInput):  # it names a key of an object that has none
+            yield from _on_record(
+                ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key), holder, "unstarted", uid
+            )
 
 
 def list_holds(namespace: str, known: dict[str, TendedHold]) -> Flow[set[str]]:
@@ -75,15 +130,18 @@ def list_holds(namespace: str, known: dict[str, TendedHold]) -> Flow[set[str]]:
 
 def renew(hold: TendedHold) -> Flow[None]:
     """Renew the leases of a hold. If it is superseded at one object, it gives up the others."""
-    hold.is_held, hold.pause = False, LONGEST_PAUSE
+    hold.is_held, hold.pause, hold.granted_ms, is_superseded = False, LONGEST_PAUSE, math.inf, False
     for keys in tuple(hold.seen):
-        code, _, seen, ttl_ms = (yield hold.call(keys, "keep")).reply
+        code, _, seen, ttl_ms, granted_ms = (yield hold.call(keys, "keep")).reply
         hold.seen[keys] = int(seen)
         if code == Code.ABSENT:
             del hold.seen[keys]
-        elif code == Code.RENEWED:
+            continue
+        hold.granted_ms = min(hold.granted_ms, int(granted_ms))
+        is_superseded |= code == Code.SUPERSEDED
+        if code == Code.RENEWED:
             hold.is_held, hold.pause = True, min(hold.pause, ttl_ms / SECOND / 3 or LONGEST_PAUSE)
-    if hold.is_held and any(map(legacy.is_superseded_hold, hold.seen.values())):
+    if hold.is_held and is_superseded:
         yield from conclude(hold, "give-up")
 
 
@@ -92,7 +150,7 @@ def conclude(hold: TendedHold, verdict: Verdict) -> Flow[None]:
     for keys in tuple(hold.seen) if verdict != "keep" else ():
         if (yield hold.call(keys, verdict)).reply[0] != Code.RELEASED:
             hold.pause = 0.0
-        elif verdict == "end":
+        elif verdict != "give-up":
             del hold.seen[keys]
 
 
@@ -115,14 +173,23 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
     try:
         status = yield from barrier_of(ref)
     except NotFound:
-        return "end"
+        return "Deleted"
     except InvalidInput:
         return "give-up"
-    if status.key or not status.spec.keyed:
-        return "keep" if status.phase == "Waiting" else "end"
+    keys = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key if status.spec.keyed else "")
+    hold.memory_ms = status.spec.key_ttl_ms or MEMORY_MS
+    exists = status.key == keys.key
+    if not exists or status.epoch != hold.barrier_epoch:
+        # A waiter or an expected arrival creates a deleted key again at once, so only the history tells.
+        history = yield from events(keys, EVENTS_READ, None)
+        if any(event.type == "deleted" and event.at_ms >= hold.granted_ms for event in history):
+            return "Deleted"
+    if exists:
+        hold.barrier_epoch = status.epoch
+        return _BY_PHASE[status.phase]
     if hold.is_held:
-        keys, request = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key), new_request_id()
+        request = new_request_id()
         yield from count_waiter(keys, hold.holder, request)
         yield Call(LEAVE, keys.meta, (f"pod/{request}",))
     last_ms = max(map(legacy.last_held_ms, hold.seen.values()), default=0)
-    return "end" if last_ms + (status.spec.key_ttl_ms or 0) < status.now_ms else "keep"
+    return "Deleted" if last_ms + hold.memory_ms < status.now_ms else "keep"

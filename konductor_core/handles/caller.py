@@ -15,7 +15,7 @@ from konductor_core.values.clock import boottime
 from konductor_core.values.durations import MIN_TTL, timeout_ms, to_ms
 from konductor_core.values.guests import USER_PREFIX, holder_in
 from konductor_core.values.interruptions import reraise_interruption
-from konductor_core.values.members import JOB_STAMP, JobStamp, member_name
+from konductor_core.values.members import JOB_STAMP, JobStamp, PodRole, member_name
 from konductor_core.values.names import check_count, check_holder, check_priority
 from konductor_core.values.participants import COPY, Participant
 
@@ -48,6 +48,7 @@ class Caller(NamedTuple):
     job: JobStamp = JobStamp()
     is_hold: bool = False
     sharing: SharingPolicy | None = None
+    role: PodRole = PodRole()
 
     @classmethod
     def of(cls, settings: Settings, holder: str | None) -> Caller:
@@ -150,6 +151,7 @@ class Caller(NamedTuple):
             sharing=self.sharing,
             job=self.job,
             is_hold=self.is_hold,
+            role=self.role,
         )
 
     def ttl_ms(self, ttl: Duration, *, force: bool = False) -> int:

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from konductor_core.models.base import Model, Spec
     from konductor_core.models.failures import Failure, OnFailure
     from konductor_core.models.gate import Check, Condition, GateOverride, GatePhase, GateSpec, GateStatus, GateVerdict
+    from konductor_core.models.holds import Hold
     from konductor_core.models.lease import LeasePhase, LeaseSpec, LeaseStatus
     from konductor_core.models.mutex import MutexPhase, MutexSpec, MutexStatus, OnConflict
     from konductor_core.models.objects import Event, Listener, Status
@@ -43,6 +44,7 @@ __all__ = [
     "GateSpec",
     "GateStatus",
     "GateVerdict",
+    "Hold",
     "Holder",
     "LeaseMember",
     "LeasePhase",

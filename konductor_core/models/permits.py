@@ -19,6 +19,7 @@ from konductor_core.models.base import (
     slot_names,
     text,
 )
+from konductor_core.models.holds import Hold
 from konductor_core.models.objects import Status
 from konductor_core.models.pauses import Pause
 from konductor_core.models.storing import restored, stored
@@ -161,6 +162,10 @@ class PermitStatus(Status):
         metadata=items(
             "Use and waits by namespace, if it is shared or has maxPerNamespace.", NamespaceUse, sparse=True
         ),
+    )
+    holds: tuple[Hold, ...] = field(
+        default=(),
+        metadata=items("The last 50 holds of the object and its keys, incomplete ones first.", Hold, sparse=True),
     )
     pauses: tuple[Pause, ...] = field(
         default=(),

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_3a9712fc58"
+NAME: Final = "konductor_7c40414e3c"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -38,6 +38,7 @@ OPERATIONS: Final = (
     "permit_delete",
     "permit_heartbeat",
     "permit_hold",
+    "permit_hold_record",
     "permit_import",
     "permit_lost",
     "permit_pause",

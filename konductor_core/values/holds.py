@@ -10,7 +10,7 @@ from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_key, check_name
 
-__all__ = ["HoldEnd", "job_holder"]
+__all__ = ["HoldEnd", "job_holder", "rerun_command"]
 
 UID_LENGTH: Final = 8
 
@@ -45,3 +45,11 @@ class HoldEnd(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.ref.id} has {'ended' if self.uid else 'opened or failed'}"
+
+
+def rerun_command(holder: str, namespace: str) -> str:
+    """Return the command that starts the hold of a holder again."""
+    from shlex import quote  # slow to import
+
+    end = HoldEnd.of(holder, namespace)
+    return f"koncli rerun {quote(end.ref.id)} -n {end.ref.namespace}" if end else "koncli rerun"

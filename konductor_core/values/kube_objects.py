@@ -158,6 +158,12 @@ class KubeJob(KubeObject):
         return next(int(size) for size in sizes if size is not None)
 
     @property
+    def parallelism(self) -> int:
+        """The most pods that it runs at once, apart from those that are terminating."""
+        limits = (self.spec.get("parallelism") or 1, self.spec.get("completions"))
+        return min((limit for limit in limits if isinstance(limit, int)), default=1)
+
+    @property
     def manager(self) -> str:
         """The controller that may replace the Job after a failure, such as `jobset/train`. A CronJob never does."""
         owner = self.controller

@@ -19,11 +19,6 @@ _SCHEDULED: Final = re.compile(r"((.+)-(?:2[5-9]|[3-9]\d)\d{6})(?:-(\d+))?")
 """The Job of a CronJob, and an index. The time is in minutes since 1970, which no date such as 20261229 can be."""
 
 
-def is_superseded_hold(score: int) -> bool:
-    """Tell if the score of a hold in Redis says that it is superseded. `lua/lib/legacy.lua` writes it."""
-    return score < 0
-
-
 def last_held_ms(score: int) -> int:
     """Return when a hold with this score was last held."""
     return abs(score)

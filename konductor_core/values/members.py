@@ -7,13 +7,16 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 if TYPE_CHECKING:
     from konductor_core.values.process import Owner
 
-__all__ = ["JOB_STAMP", "MEMBERS_LIMIT", "JobStamp", "Sharing", "member_name", "split_member"]
+__all__ = ["HOLD_ROLE", "JOB_STAMP", "MEMBERS_LIMIT", "JobStamp", "PodRole", "Sharing", "member_name", "split_member"]
 
 MEMBERS_LIMIT: Final = 1_000
 """The most pods and clients of one lease. `lua/lib/member_lists.lua` has the same."""
 
 JOB_STAMP: Final = "KONDUCTOR_JOB_STAMP"
 """The variable in which the pod of a Job has its `JobStamp`."""
+
+HOLD_ROLE: Final = "KONDUCTOR_HOLD_ROLE"
+"""The variable in which the acquire container of a hold's pod has its `PodRole`."""
 
 
 def member_name(owner: Owner, client: str = "") -> str:
@@ -57,3 +60,39 @@ class JobStamp(NamedTuple):
         if len(times) == 2 and all(each.isascii() and each.isdigit() and len(each) < 16 for each in times):
             return cls(uid, int(times[0]), int(times[1]))
         return cls()
+
+
+class PodRole(NamedTuple):
+    """The part that a pod has in its hold.
+
+    `step` is the name that all attempts at its work share, if it is known. Of the pods with one step and `job_index`,
+    at most `parallelism` work at once: a further one is a replacement.
+    """
+
+    step: str = ""
+    job: str = ""
+    job_index: str = ""
+    parallelism: int = 1
+    run: str = ""
+
+    def __str__(self) -> str:
+        from urllib.parse import quote  # slow to import
+
+        return " ".join(quote(str(value)) for value in self)  # the kubelet would expand a dollar sign
+
+    @classmethod
+    def parse(cls, text: str | None) -> PodRole:
+        """Return the role in a variable; an empty one for any other text."""
+        from urllib.parse import unquote
+
+        try:
+            step, job, job_index, parallelism, run = map(unquote, (text or "").split(" "))
+            return cls(step, job, job_index, int(parallelism), run)
+        except ValueError:
+            return cls()
+
+    @property
+    def options(self) -> dict[str, str | int]:
+        """The options of an acquire that describe it."""
+        names = ("step", "job", "index", "parallelism", "run")
+        return {name: value for name, value in zip(names, self, strict=True) if value}

@@ -92,6 +92,20 @@ def stop_if_stuck(start: FailedStart, held: Sequence[PermitStatus], now: float) 
     return start._replace(refusals=refusals_before), stop
 
 
+def has_never_run(pod: Pod) -> bool:
+    """Tell if a pod of a hold fails to start, and has run no container of its app."""
+    return bool(pod.hold and pod.containers.stuck and not pod.containers.has_begun)
+
+
+def goes_with(stopped: Pod, other: Pod) -> bool:
+    """Tell if a pod is deleted when one is `stopped` for its `start-timeout`.
+
+    The pods of a hold that cannot start go together. One at a time, each would leave the hold to the next.
+    """
+    is_partner = (other.key.namespace, other.hold) == (stopped.key.namespace, stopped.hold)
+    return other.uid == stopped.uid or (is_partner and has_never_run(stopped) and has_never_run(other))
+
+
 def keeps_hold(job: Job | None, end: HoldEnd) -> bool:
     """Tell if a Job is that of a hold, and may still make pods. `flows.holds.judge_barrier` judges other holds."""
     if job is None or not job.uid.startswith(end.uid):

@@ -12,7 +12,7 @@ from konductor_core.pods.coordination import Coordination
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of
-from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of
 
@@ -43,6 +43,8 @@ class Containers(NamedTuple):
     keeper_has_restarted: bool = False
     stuck: str = ""
     reason: str = ""
+    has_begun: bool = False
+    """True once any container of the app has started."""
 
     @classmethod
     def of(cls, pod: KubePod) -> Containers:
@@ -56,6 +58,7 @@ class Containers(NamedTuple):
             is_initialized=is_initialized,
             has_sandbox=has_begun or any(map(_has_started, init)) or bool(pod.condition(_SANDBOX)),
             has_started=has_begun and not unstarted,
+            has_begun=has_begun,
             app_runs=any(map(_runs, own)),
             keeper_runs=_runs(keeper),
             keeper_has_restarted=bool(keeper.get("restartCount")),
@@ -115,6 +118,7 @@ class Pod:
     attempt: Attempt | None = None
     failed_wait: Exit = field(default_factory=Exit)
     stamp: JobStamp = field(default_factory=JobStamp)
+    role: PodRole = field(default_factory=PodRole)
 
     @property
     def ended(self) -> bool:
@@ -152,6 +156,14 @@ class Pod:
         """The objects that the pod's annotations acquire."""
         return [acquire.ref(self.key.namespace) for acquire in self.wanted.acquires]
 
+    @property
+    def hold(self) -> str:
+        """The holder of the pod's hold, as the namespace of its objects knows it; empty if it has none."""
+        wanted, home = self.wanted, self.key.namespace
+        if not wanted.hold_until or (wanted.hold_until == "job" and not self.job_uid):
+            return ""
+        return holder_in(wanted.acquire_namespace or home, home, wanted.hold_holder(self.job, self.job_uid))
+
     @classmethod
     def of(cls, body: Json) -> Pod:
         """Return the pod in an answer of the API."""
@@ -176,7 +188,8 @@ class Pod:
             attempt=attempt,
             origin=_origin(pod, attempt),
             failed_wait=_failed_wait(pod),
-            stamp=_stamp(pod),
+            stamp=JobStamp.parse(_of_acquirer(pod, JOB_STAMP)),
+            role=PodRole.parse(_of_acquirer(pod, HOLD_ROLE)),
         )
 
 
@@ -193,11 +206,11 @@ def _failed_wait(pod: KubePod) -> Exit:
     return Exit()
 
 
-def _stamp(pod: KubePod) -> JobStamp:
-    """Return the Job as the pod's acquire container knows it."""
+def _of_acquirer(pod: KubePod, name: str) -> str | None:
+    """Return a variable of the pod's acquire container."""
     acquirers = (each for each in pod.init_containers if each.get("name") == ACQUIRER)
     variables = (each for container in acquirers for each in container.get("env") or ())
-    return JobStamp.parse(next((each.get("value") for each in variables if each.get("name") == JOB_STAMP), ""))
+    return next((each.get("value") for each in variables if each.get("name") == name), None)
 
 
 def _is_connected(pod: KubePod) -> bool:

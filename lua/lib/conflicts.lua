@@ -67,7 +67,7 @@ do
   function conflicts.lose(ask, object)
     local winner = object.conflict == 'Skip' and members(object.leases, 0, 1)[1] or newest.of(object).holder
     if ask.hold then
-      holds.supersede(object, ask.holder)
+      holds.supersede(object, ask.holder, ask.run)
     end
     record(object, 'superseded', ask.holder, '', '', winner)
     return winner

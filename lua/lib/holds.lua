@@ -1,91 +1,167 @@
 -- Holds: leases that outlast their pods, until a Job has ended or a barrier has opened. The controller renews and ends
--- them. The namespace lists each until then, also when its lease is lost, so that no later pod acquires it again.
--- The score of an entry says when the lease was last known to be held, and whether the hold was superseded.
+-- them. This file has the changes of their states, and the table in docs/holds.md of what a new pod does in each.
 
+--@import hold_pods: hold_pods
+--@import hold_records: hold_records
 --@import journal: record
 --@import legacy: legacy
+--@import member_lists: member_name
 --@import membership: membership
 --@import names: holds_key
 --@export holds
 
 local holds = {}
 
-do
-  local LIST_TTL = 604800000 -- a week after the last use of any hold
-
-  local function entry(object, holder)
-    return object.id .. '\n' .. holder
-  end
-
-  function holds.seen(object, holder)
-    return tonumber(call('ZSCORE', holds_key(), entry(object, holder)) or '')
-  end
-
-  function holds.note(object, holder, score)
-    call('ZADD', holds_key(), text(score), entry(object, holder))
-    call('PEXPIRE', holds_key(), LIST_TTL)
-  end
-
-  function holds.forget(object, holder)
-    call('ZREM', holds_key(), entry(object, holder))
-  end
-
-  -- Returns the lease that a hold has of an object, or nil.
-  function holds.lease_of(object, holder)
-    local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
-    local lease = is_live and membership.read(object, holder)
-    return lease and lease.hold and lease or nil
-  end
-
-  -- Makes a holder's lease that of a hold.
-  function holds.begin(object, holder)
-    local lease = membership.read(object, holder)
-    if not lease.hold then
-      membership.share(lease)
-      call('HSET', lease.key, 'hold', '1')
-      lease.hold = true
-      membership.settle(lease)
-    end
-    -- Later than a renewal of the same millisecond, so that a verdict from before this pod ends nothing.
-    holds.note(object, holder, math.max(NOW, (holds.seen(object, holder) or 0) + 1))
-  end
-
-  -- Lets the lease of a hold end with its last member.
-  function holds.let_go(lease, why)
-    call('HDEL', lease.key, 'hold')
-    lease.hold = false
-    if not membership.settle(lease) then
-      record(lease.object, 'released', lease.holder, lease.token, '', why)
+-- Lets the lease of an active hold end with its last member.
+function holds.let_go(hold, why)
+  hold.object.changed = true
+  if hold.state == 'active' then
+    call('HDEL', hold.lease.key, 'hold')
+    hold.lease.hold, hold.ended = false, text(NOW)
+    if not membership.settle(hold.lease) then
+      record(hold.object, 'released', hold.holder, hold.token, '', why)
     end
   end
+end
 
-  function holds.supersede(object, holder)
-    local lease = holds.lease_of(object, holder)
-    if lease then
-      holds.let_go(lease, 'its hold was superseded')
-    end
-    holds.note(object, holder, legacy.superseded_score())
+-- Notes the end of a hold's Job or barrier. One that was lost or superseded before stays so.
+function holds.finish(hold, outcome, ttl)
+  holds.let_go(hold, 'its hold has ended')
+  hold.state, hold.outcome = hold.state == 'active' and 'finished' or hold.state, outcome
+  if hold_records.is_complete(hold) then
+    hold.overtakenby = nil
   end
+  hold_records.tend(hold, nil)
+  hold_records.save(hold, ttl)
+end
 
-  -- Returns why a request cannot continue its hold, and the object; nil if it can. `ask.hold` is the time at which its
-  -- Job was run again, or 0: after a loss, that starts a new hold.
-  function holds.objection(ask)
-    for _, item in ipairs(ask.items) do
-      local seen = holds.seen(item.object, ask.holder)
-      local last_held, is_superseded = legacy.read_hold_score(seen or 0)
-      if seen and last_held >= ask.hold and not holds.lease_of(item.object, ask.holder) then
-        return is_superseded and SUPERSEDED or LOST, item.object
+function holds.supersede(object, holder, run)
+  local hold = hold_records.load(object, holder)
+  holds.let_go(hold, 'its hold was superseded')
+  hold.state, hold.outcome, hold.token = 'superseded', nil, hold.token or '0'
+  hold.run = hold.run or run
+  hold_records.tend(hold, legacy.superseded_score())
+  hold_records.save(hold)
+end
+
+-- Lets a hold that is not active wait for its lock again. If it begins `anew`, it does not matter who has had that.
+function holds.wait_again(hold, anew)
+  if hold_records.is_complete(hold) then
+    hold.since, hold.steps, anew = nil, nil, true
+  end
+  if anew then
+    hold.ended, hold.overtakenby, hold.pods, hold.unlisted = nil, nil, nil, nil
+  end
+  hold.state, hold.outcome, hold.object.changed = 'waiting', nil, true
+  hold_records.tend(hold, nil)
+end
+
+-- True if a request would continue a run although another holder has had the lock. `Hold.admits` predicts this.
+local function is_out_of_turn(hold, ask)
+  if not hold.overtakenby or (hold.run and hold.run ~= ask.run) then
+    return false
+  end
+  local place = hold_pods.place_of(hold, ask.step)
+  if place == 1 and ask.step ~= '' then
+    return false
+  end
+  return hold.run or place -- without a run, a new name may be the next run's first step
+end
+
+-- Returns what keeps a request from a hold: a code, and further fields for the reply. Nil if nothing does.
+-- `ask.hold` is the time at which its Job was run again, or 0.
+local function obstacle(hold, ask)
+  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= ask.hold
+  if needs_rerun and hold.state == 'superseded' then
+    return SUPERSEDED
+  elseif is_out_of_turn(hold, ask) then
+    return LOST, {overtaken_by = hold.overtakenby}
+  elseif needs_rerun then
+    return LOST
+  end
+  local predecessor = hold_pods.predecessor(hold, ask)
+  -- The lease of a hold that has given way, or begins anew, must reach the waiters.
+  local is_draining = hold.state == 'waiting' and not hold.ended and hold.lease and hold.lease.token == hold.token
+  if predecessor or is_draining then
+    hold.asked = text(NOW)
+    hold.object.changed = hold_pods.put(hold, ask, 'replacing') or hold.object.changed
+    hold_records.save(hold)
+    return PROBING, {predecessor = predecessor}
+  end
+  return nil
+end
+
+-- Gives each item of a request its `hold`. Returns why the request cannot go on: a code, the object, and when to ask
+-- again. The request then has `remarks` for the reply. An object with a window counts starts, and holds nothing.
+function holds.objection(ask)
+  for _, item in ipairs(ask.items) do
+    if not item.object.window then
+      item.hold = hold_records.load(item.object, ask.holder)
+      local code, remarks = obstacle(item.hold, ask)
+      if code then
+        ask.remarks = remarks
+        return code, item.object, code == PROBING and PROBE_WINDOW or nil
       end
     end
-    return nil
   end
+  return nil
+end
 
-  -- Returns the items of a request of which its hold has no lease yet; all if it lacks none.
-  function holds.lacking(ask)
-    local items = {}
-    for _, item in ipairs(ask.items) do
-      items[#items + 1] = not holds.lease_of(item.object, ask.holder) and item or nil
+-- Returns the items of a request of which its hold has no lease yet; all if it lacks none.
+function holds.lacking(ask)
+  local items = {}
+  for _, item in ipairs(ask.items) do
+    if not item.hold or item.hold.state ~= 'active' then
+      items[#items + 1] = item
     end
-    return #items > 0 and items or ask.items
   end
+  return #items > 0 and items or ask.items
+end
+
+-- Notes that a request waits for the lock of its hold.
+function holds.queue(hold, ask)
+  if hold.state ~= 'active' and not hold.lease then
+    if hold.state ~= 'waiting' then
+      holds.wait_again(hold, false)
+    end
+    if not hold.ended then
+      hold.run = ask.run
+    end
+    hold_records.save(hold)
+  end
+end
+
+-- Adds the pod of a granted request to its hold, which is active from then on.
+function holds.join(hold, ask)
+  local lease = hold.lease
+  if hold.overtakenby or hold_records.is_complete(hold) then -- this is the first step of a run
+    hold.since, hold.steps = nil, nil
+    if lease.token ~= hold.token then
+      hold.pods, hold.unlisted = nil, nil
+    end
+  end
+  if not lease.hold then
+    membership.share(lease)
+    call('HSET', lease.key, 'hold', '1')
+    lease.hold = true
+    membership.settle(lease)
+  end
+  hold.run = ask.run
+  hold_pods.add_step(hold, ask.job, ask.step)
+  hold_pods.put(hold, ask, 'joined')
+  hold_records.activate(hold)
+  -- Later than a renewal of the same millisecond, so that a verdict from before this pod ends nothing.
+  hold_records.tend(hold, math.max(NOW, (hold.seen or 0) + 1))
+  hold_records.save(hold)
+end
+
+-- Returns the holder of a hold among the first leases of an object, if the pod of a request is its member.
+function holds.of_pod(object, ask)
+  for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
+    local lease = membership.read(object, holder)
+    if lease and lease.hold and membership.has_client(lease, member_name(ask.pod, ask.uid, ask.node)) then
+      return holder
+    end
+  end
+  return nil
 end

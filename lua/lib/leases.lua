@@ -124,7 +124,7 @@ local function describe_lease(object, ask, permits, moment, claimed)
   local twin = lease_key(object, holder)
   call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(ask, object)),
     'request', ask.id, unpack(owner_fields(ask, claimed)))
-  local named = object.slots and slots.take(object, permits)
+  local named = object.slots and slots.take(object, permits, holder)
   if named then
     call('HSET', twin, 'slots', named)
   end

@@ -307,6 +307,15 @@ function membership.has_client(lease, member)
   return with_grace(client, end_of_client(lease, client)) > NOW
 end
 
+-- Returns the set of the uids of the pods that hold a lease.
+function membership.pods(lease)
+  local uids = {}
+  for _, client in ipairs(lease.only_client and {{name = lease.only_client}} or living_clients(lease)) do
+    uids[string.match(client.name, '^%S*')] = true
+  end
+  return uids
+end
+
 -- Returns the name of one living client, or nil for a hold without members.
 function membership.any_client(lease)
   local last = not lease.only_client and last_client(lease, math.huge)

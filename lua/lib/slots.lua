@@ -3,7 +3,7 @@
 -- `idle` only keeps the order in which the free slots became free.
 
 --@import journal: set
---@import names: lease_key
+--@import names: hold_key, lease_key
 --@export slots
 
 local SLOTS_LIMIT = 256
@@ -52,9 +52,25 @@ function slots.idle(object)
   return state.idle
 end
 
--- Takes free slots for a new lease, and returns their names.
-function slots.take(object, count)
+-- True if a text with the names of slots has one of another such text.
+function slots.overlap(list, other)
+  for _, name in ipairs(names_in(list)) do
+    if string.find(' ' .. (other or '') .. ' ', ' ' .. name .. ' ', 1, true) then
+      return true
+    end
+  end
+  return false
+end
+
+-- Takes free slots for a new lease, and returns their names. A hold that goes on gets those that it had.
+function slots.take(object, count, holder)
   local idle, state = slots.idle(object), object.slots
+  local former = weigh({call('HGET', hold_key(object, holder), 'slots')})[1]
+  for i = 1, former and #idle or 0 do
+    if slots.overlap(idle[i], former) then
+      table.insert(idle, 1, table.remove(idle, i))
+    end
+  end
   state.idle = {unpack(idle, count + 1)}
   state.order = table.concat(state.idle, ' ')
   return table.concat(idle, ' ', 1, count)

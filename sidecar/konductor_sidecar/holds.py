@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
+import os
 import time
 from typing import TYPE_CHECKING, Final
 
 from koncli.output.formats import message
 from konductor_core.errors import BarrierFailed, NotFound, Unavailable, WaitTimeout
+from konductor_core.flows.acquisition import parked
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.amounts import leased_object
 from konductor_core.values.clock import boottime
-from konductor_core.values.holds import HoldEnd
+from konductor_core.values.guests import holder_in
+from konductor_core.values.holds import HoldEnd, rerun_command
+from konductor_core.values.process import owner
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from konductor_core.client import Konductor
     from konductor_core.models import BarrierStatus
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["goes_on"]
+__all__ = ["goes_on", "leave_reservation"]
 
 RETRY: Final = 1.0
 
@@ -34,11 +42,19 @@ def goes_on(k: Konductor, holder: str, seconds: float | None) -> bool:
     if status.phase == "Failed":
         raise BarrierFailed(
             f"{status.ref.id} has failed, and with it the hold of this run has ended: {status.reason}",
-            hint="koncli rerun starts a new hold",
+            hint=f"start the hold again with {rerun_command(holder, k.namespace)}",
         )
     if status.phase == "Open":
-        message(f"{status.ref.id} is open already, so the leases end with the pods that have them")
+        message(f"{status.ref.id} is open already, so this pod acquires for itself")
     return status.phase == "Waiting"
+
+
+def leave_reservation(host: Konductor, names: Iterable[str], holder: str, home: str) -> None:
+    """Give back what the controller has asked for in the name of this pod's hold, before the pod was scheduled."""
+    objects = tuple(ObjectKeys(host.namespace, *leased_object(name)) for name in names)
+    pod, holder = owner(os.environ), holder_in(host.namespace, home, holder)
+    request = parked.request_for(objects, (1,) * len(objects), holder, pod=pod.pod, uid=pod.uid)
+    host.driver.run(parked.cancel(request, "abandoned"))
 
 
 def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> BarrierStatus:

@@ -18,7 +18,7 @@ from konductor_core.values.amounts import leased_object, named
 from konductor_core.values.clock import boot_id
 from konductor_core.values.durations import about, to_ms, to_text
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.process import arrival_id, arrival_name, owner
 from konductor_sidecar import hand_over, holds
 from konductor_sidecar.volume import HELD, Volume, as_grant, boot_ms, file_name, root
@@ -167,14 +167,25 @@ def acquire_all(
         if host.namespace != k.namespace:
             host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
         try:
-            is_hold = is_hold and holds.goes_on(k, holder, deadline.left)
             stamp = JobStamp.parse(os.environ.get(JOB_STAMP))
-            host = host.as_pod(job=stamp if stamp.uid else JobStamp(owner(os.environ).uid), is_hold=is_hold)
+            host = host.as_pod(job=stamp if stamp.uid else JobStamp(owner(os.environ).uid))
+
+            def ask(client: Konductor, name: str) -> Sequence[Lease]:
+                terms = amounts, ttl, deadline.left, priority
+                return _acquire(client, volume, partial(client.acquire_all, *terms, holder=name, on_progress=progress))
+
             while True:
-                ask = partial(host.acquire_all, amounts, ttl, deadline.left, priority, holder=holder)
-                leases = _acquire(host, volume, partial(ask, on_progress=progress))
-                if is_hold:
-                    holds.goes_on(k, holder, _seconds_left(leases))
+                if is_hold and holds.goes_on(k, holder, deadline.left):
+                    leases = ask(host.as_pod(is_hold=True, role=PodRole.parse(os.environ.get(HOLD_ROLE))), holder)
+                    if not holds.goes_on(k, holder, _seconds_left(leases)) and not volume.read_grants():
+                        _release(leases)  # the hold has finished while this pod waited
+                        continue
+                elif is_hold:
+                    holds.leave_reservation(host, names, holder, k.namespace)
+                    # After a restart of this container, the keeper renews what the pod has under its earlier name.
+                    leases = ask(host, next((grant.holder for grant in volume.read_grants()), settings.holder))
+                else:
+                    leases = ask(host, holder)
                 if not _pass_on(volume, names, leases, hands_over=hands_over):
                     _release(leases)
                     leases = ()

@@ -55,7 +55,7 @@ def test_a_hold_that_has_ended_lasts_while_a_member_runs(bench, mutex):
     pod, other = member(bench, "test"), bench.ask("other")
     token = pod.wait().token
     other.wait()
-    bench.k.driver.run(holds.conclude(tended(bench), "end"))
+    bench.k.driver.run(holds.conclude(tended(bench), "Opened"))
     assert (pod.renew(token), other.wait().code) == (Code.RENEWED, Code.QUEUED)
     pod.leave()
     assert other.wait().granted
@@ -66,7 +66,7 @@ def test_a_verdict_from_before_a_pod_has_joined_ends_nothing(bench, mutex):
     works(bench, "first")
     hold = tended(bench)
     works(bench, "resumed")
-    bench.k.driver.run(holds.conclude(hold, "end"))
+    bench.k.driver.run(holds.conclude(hold, "Opened"))
     assert (mutex.status().first.hold, hold.pause) == (True, 0)
 
 
@@ -138,9 +138,9 @@ def test_keep_newest_lets_a_hold_that_has_begun_finish(bench, mutex):
     "spec,then,verdict",
     [
         ({"timeout": "1h"}, None, "keep"),
-        ({"timeout": "1h"}, "arrive", "end"),
-        ({"timeout": "1h"}, "fail", "end"),
-        ({"timeout": "1h"}, "delete", "end"),
+        ({"timeout": "1h"}, "arrive", "Opened"),
+        ({"timeout": "1h"}, "fail", "Failed"),
+        ({"timeout": "1h"}, "delete", "Deleted"),
         ({}, None, "give-up"),
         ({"timeout": "1h", "cyclic": True}, None, "give-up"),
     ],
@@ -161,7 +161,7 @@ def test_the_timeout_of_a_key_begins_with_the_hold(bench, mutex):
         verdicts.append(bench.k.driver.run(holds.judge_barrier(tended(bench), HoldEnd.of(RUN, NAMESPACE).ref)))
         assert bench.k.barrier("tested", key="r1").status().waiting == 0
         bench.clock.advance(15_000)
-    assert verdicts == ["keep", "keep", "end"]
+    assert verdicts == ["keep", "keep", "Failed"]
 
 
 @pytest.mark.parametrize(

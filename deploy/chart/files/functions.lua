@@ -1,5 +1,5 @@
-#!lua name=konductor_3a9712fc58
-local LIBRARY = 'konductor_3a9712fc58'
+#!lua name=konductor_7c40414e3c
+local LIBRARY = 'konductor_7c40414e3c'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -170,6 +170,7 @@ do
 local FIELDS = {
 holder = {'client', 'hold', 'holder', 'node', 'permits', 'pod', 'since', 'slots', 'token', 'ttl', 'uid'},
 arrival = {'at', 'id', 'name'},
+hold = {'ended', 'granted', 'holder', 'lock', 'outcome', 'overtakenby', 'pods', 'room', 'run', 'since', 'slots', 'state', 'steps', 'token', 'unlisted'},
 barrier_spec = {'cyclic', 'expected', 'keyttl', 'onfailure', 'quorum', 'timeout'},
 barrier_state = {'created', 'cycle', 'deadline', 'epoch', 'failed', 'opened', 'phase', 'reason', 'reopened'},
 permit_spec = {'bypass', 'cap', 'conflict', 'keyttl', 'overrides', 'permits', 'policy', 'slots', 'ttl', 'window'},
@@ -180,9 +181,10 @@ gate_spec = {'conditions', 'keyttl', 'timeout', 'total'},
 gate_state = {'checks', 'created', 'epoch', 'failed', 'met', 'opened', 'override', 'phase', 'reason', 'verdict'},
 }
 local IS_NUMBER = {['added']=true, ['anonymous']=true, ['at']=true, ['bypass']=true, ['cap']=true,
-['created']=true, ['cycle']=true, ['deadline']=true, ['done']=true, ['expected']=true, ['failed']=true,
-['keyttl']=true, ['met']=true, ['opened']=true, ['permits']=true, ['quorum']=true, ['reopened']=true,
-['since']=true, ['timeout']=true, ['token']=true, ['ttl']=true, ['window']=true}
+['created']=true, ['cycle']=true, ['deadline']=true, ['done']=true, ['ended']=true, ['expected']=true,
+['failed']=true, ['granted']=true, ['keyttl']=true, ['met']=true, ['opened']=true, ['permits']=true,
+['quorum']=true, ['reopened']=true, ['room']=true, ['since']=true, ['timeout']=true, ['token']=true,
+['ttl']=true, ['window']=true}
 local MOST_ROWS = 1500
 local records = {}
 function records.read(first)
@@ -332,6 +334,9 @@ end
 local function acquire_keys(meta, holder)
 return meta .. ':acquires:' .. holder, meta .. ':clients:' .. holder
 end
+local function hold_key(object, holder)
+return object.meta .. ':hold:' .. holder
+end
 local function spare_key(object, holder)
 return object.meta .. ':spare:' .. holder
 end
@@ -345,10 +350,10 @@ local function meta_of(id)
 return PREFIX .. string.gsub(id, '/', ':', 1)
 end
 lib.names = {acquire_keys=acquire_keys, alive_key=alive_key, awaited_key=awaited_key, dirty_key=dirty_key,
-guest_of=guest_of, guests_key=guests_key, holds_key=holds_key, id_of=id_of, index_key=index_key,
-is_parked=is_parked, lease_key=lease_key, meta_of=meta_of, names_key=names_key, namespace_of=namespace_of,
-pulse_key=pulse_key, request_key=request_key, sequence_key=sequence_key, spare_key=spare_key,
-split_id=split_id, waiters_key=waiters_key, wake_key=wake_key}
+guest_of=guest_of, guests_key=guests_key, hold_key=hold_key, holds_key=holds_key, id_of=id_of,
+index_key=index_key, is_parked=is_parked, lease_key=lease_key, meta_of=meta_of, names_key=names_key,
+namespace_of=namespace_of, pulse_key=pulse_key, request_key=request_key, sequence_key=sequence_key,
+spare_key=spare_key, split_id=split_id, waiters_key=waiters_key, wake_key=wake_key}
 end
 do
 local awaited_key, dirty_key, is_parked, wake_key = lib.names.awaited_key, lib.names.dirty_key,
@@ -1297,7 +1302,7 @@ lib.pauses = {pauses=pauses}
 end
 do
 local set = lib.journal.set
-local lease_key = lib.names.lease_key
+local hold_key, lease_key = lib.names.hold_key, lib.names.lease_key
 local SLOTS_LIMIT = 256
 local slots = {}
 local function names_in(list)
@@ -1336,8 +1341,22 @@ state.order = table.concat(state.idle, ' ')
 end
 return state.idle
 end
-function slots.take(object, count)
+function slots.overlap(list, other)
+for _, name in ipairs(names_in(list)) do
+if string.find(' ' .. (other or '') .. ' ', ' ' .. name .. ' ', 1, true) then
+return true
+end
+end
+return false
+end
+function slots.take(object, count, holder)
 local idle, state = slots.idle(object), object.slots
+local former = weigh({call('HGET', hold_key(object, holder), 'slots')})[1]
+for i = 1, former and #idle or 0 do
+if slots.overlap(idle[i], former) then
+table.insert(idle, 1, table.remove(idle, i))
+end
+end
 state.idle = {unpack(idle, count + 1)}
 state.order = table.concat(state.idle, ' ')
 return table.concat(idle, ' ', 1, count)
@@ -1761,7 +1780,7 @@ end
 local twin = lease_key(object, holder)
 call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(ask, object)),
 'request', ask.id, unpack(owner_fields(ask, claimed)))
-local named = object.slots and slots.take(object, permits)
+local named = object.slots and slots.take(object, permits, holder)
 if named then
 call('HSET', twin, 'slots', named)
 end
@@ -2104,6 +2123,13 @@ function membership.has_client(lease, member)
 local client = client_of(member)
 return with_grace(client, end_of_client(lease, client)) > NOW
 end
+function membership.pods(lease)
+local uids = {}
+for _, client in ipairs(lease.only_client and {{name = lease.only_client}} or living_clients(lease)) do
+uids[string.match(client.name, '^%S*')] = true
+end
+return uids
+end
 function membership.any_client(lease)
 local last = not lease.only_client and last_client(lease, math.huge)
 return lease.only_client or last and last.name or nil
@@ -2137,61 +2163,384 @@ end
 lib.membership = {membership=membership}
 end
 do
+local MEMBERS_LIMIT = lib.member_lists.MEMBERS_LIMIT
+local membership = lib.membership.membership
+local STEPS_LISTED = 100
+local LEFT_LISTED = 20
+local LINES_PER_STEP = 20
+local hold_pods = {}
+local function lines_of(list)
+local lines = {}
+for line in string.gmatch(list or '', '[^\n]+') do
+if #lines == 2 * MEMBERS_LIMIT then
+break
+end
+lines[#lines + 1] = line
+end
+STEPS = STEPS - math.floor(#lines / LINES_PER_STEP)
+return lines
+end
+local function read(hold, except)
+local pods = {}
+for _, line in ipairs(lines_of(hold.pods)) do
+local uid, name, state, index, step = string.match(line, '^(%S*) (%S*) (%S*) (%S*) (.*)')
+if uid and uid ~= except then
+pods[#pods + 1] = {uid = uid, name = name, state = state, index = index, step = step}
+end
+end
+return pods
+end
+local function write(hold, pods)
+local lines = {}
+for i, pod in ipairs(pods) do
+lines[i] = table.concat({pod.uid, pod.name, pod.state, pod.index, pod.step}, ' ')
+end
+hold.pods = lines[1] and table.concat(lines, '\n')
+end
+function hold_pods.update(hold)
+local is_member, pods, left = hold.pods and hold.lease and membership.pods(hold.lease) or {}, {}, 0
+for _, pod in ipairs(read(hold)) do
+local is_listed = true
+if pod.state == 'replacing' then
+is_listed = (tonumber(hold.asked) or 0) + CLAIM_WINDOW > NOW
+elseif is_member[pod.uid] then
+pod.state = 'joined'
+elseif left < LEFT_LISTED then
+pod.state, left = 'left', left + 1
+else
+is_listed, hold.unlisted = false, '1'
+end
+pods[#pods + 1] = is_listed and pod or nil
+end
+write(hold, pods)
+end
+function hold_pods.put(hold, ask, state)
+local before, pods, at = hold.pods, read(hold), 1
+while pods[at] and pods[at].uid ~= ask.uid do
+at = at + 1
+end
+pods[at] = {uid = ask.uid, name = string.match(ask.pod, '^%S*'), state = state, index = ask.index, step = ask.step}
+write(hold, pods)
+return hold.pods ~= before
+end
+function hold_pods.strike(hold, uid)
+local before, pods = hold.pods, read(hold, uid)
+write(hold, pods)
+for _, pod in ipairs(pods) do
+if pod.state ~= 'replacing' then
+return false
+end
+end
+return hold.pods ~= before and not hold.unlisted
+end
+function hold_pods.predecessor(hold, ask)
+local names = {}
+for _, pod in ipairs(ask.step ~= '' and read(hold) or {}) do
+if pod.state == 'joined' and pod.uid == ask.uid then
+return nil
+elseif pod.state == 'joined' and pod.step == ask.step and pod.index == ask.index then
+names[#names + 1] = pod.name
+end
+end
+return #names >= ask.parallelism and names[1] or nil
+end
+function hold_pods.place_of(hold, step)
+for place, line in ipairs(lines_of(hold.steps)) do
+if string.match(line, '^%S* (.*)') == step then
+return place
+end
+end
+return nil
+end
+function hold_pods.add_step(hold, job, step)
+if not hold_pods.place_of(hold, step) and #lines_of(hold.steps) < STEPS_LISTED then
+hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step
+end
+end
+lib.hold_pods = {hold_pods=hold_pods}
+end
+do
+local hold_pods = lib.hold_pods.hold_pods
+local HISTORY_LENGTH = lib.journal.HISTORY_LENGTH
+local legacy = lib.legacy.legacy
+local membership = lib.membership.membership
+local hold_key, holds_key, meta_of, split_id = lib.names.hold_key, lib.names.holds_key, lib.names.meta_of,
+lib.names.split_id
+local object_named = lib.permits.object_named
+local FIELDS, records = lib.records.FIELDS, lib.records.records
+local slots = lib.slots.slots
+local WEEK = 604800000
+local KEPT, SHOWN = 1000, 50 -- records of an object with all its keys
+local COMPLETE = {Opened = true, JobEnded = true, Unknown = true} -- outcomes that leave no run to continue
+local ERA = 2 ^ 42 -- more ms than any clock shows
+local SCORE_LEAD = 1000 -- ms by which pods that join at once may push a score ahead of the clock
+local STORED = {'asked', 'checked'}
+for i = 1, #FIELDS.hold do
+STORED[#STORED + 1] = FIELDS.hold[i]
+end
+local hold_records = {}
+local function entry(hold)
+return hold.lock .. '\n' .. hold.holder
+end
+local function key_of(lock, holder)
+return hold_key({meta = meta_of(lock)}, holder)
+end
+local function index_of(lock)
+return meta_of(split_id(lock) or lock) .. ':holds'
+end
+function hold_records.is_complete(hold)
+return COMPLETE[hold.outcome or '']
+end
+function hold_records.tend(hold, score)
+hold.seen = score
+if score then
+call('ZADD', holds_key(), text(score), entry(hold))
+call('PEXPIRE', holds_key(), WEEK)
+else
+call('ZREM', holds_key(), entry(hold))
+end
+end
+local function read(lock, holder)
+local hold = {stored = records.load(key_of(lock, holder), STORED)}
+for name, value in pairs(hold.stored) do
+hold[name] = value
+end
+hold.lock, hold.holder = lock, holder
+return hold
+end
+local function write(hold)
+for _, name in ipairs(STORED) do
+if hold[name] and hold[name] ~= hold.stored[name] then
+call('HSET', key_of(hold.lock, hold.holder), name, hold[name])
+elseif not hold[name] and hold.stored[name] then
+call('HDEL', key_of(hold.lock, hold.holder), name)
+end
+hold.stored[name] = hold[name]
+end
+end
+local function read_entry(listed)
+local lock, holder = string.match(listed, '^([^\n]*)\n?(.*)')
+return read(lock, holder)
+end
+local function rank_of(hold)
+local moment = tonumber(hold.ended or hold.since) or NOW
+if hold.state == 'active' then
+return moment + ERA
+end
+return hold_records.is_complete(hold) and moment - ERA or moment
+end
+function hold_records.save(hold, ttl)
+local index = index_of(hold.lock)
+ttl, hold.since = ttl or WEEK, hold.since or text(NOW)
+write(hold)
+call('PEXPIRE', key_of(hold.lock, hold.holder), text(ttl))
+call('ZADD', index, text(rank_of(hold)), entry(hold))
+if call('PTTL', index) < ttl then
+call('PEXPIRE', index, text(ttl))
+end
+if call('ZCARD', index) > KEPT then
+local oldest = read_entry(members(index, 0, 1)[1])
+call('ZREMRANGEBYRANK', index, 0, 0)
+if oldest.state ~= 'active' then
+call('UNLINK', key_of(oldest.lock, oldest.holder))
+end
+end
+end
+function hold_records.activate(hold)
+local lease = hold.lease
+if hold.state ~= 'active' then
+hold.granted = text(NOW)
+end
+hold.state, hold.outcome, hold.ended, hold.overtakenby = 'active', nil, nil, nil
+hold.token, hold.slots = lease.token, lease.slots
+hold.room = text(math.max(0, hold.object.permits - (lease.permits or 1)))
+end
+local function grants_of(object)
+if not object.past_grants or object.past_grants.token ~= object.token then
+object.past_grants = {token = object.token}
+local from = '-'
+for _ = 1, 2 * tonumber(HISTORY_LENGTH), PAGE do
+local page = call('XRANGE', object.events, from, '+', 'COUNT', PAGE)
+for _, row in ipairs(page) do
+local event, words = {}, weigh(row[2])
+for i = 1, #words, 2 do
+event[words[i]] = words[i + 1]
+end
+event.at, from, STEPS = tonumber(string.match(row[1], '^%d+')), '(' .. row[1], STEPS - 1
+object.past_grants[#object.past_grants + 1] = event.type == 'granted' and event or nil
+end
+if #page < PAGE then
+break
+end
+end
+end
+return object.past_grants
+end
+local function overtaker_of(hold)
+local token, ended, room = tonumber(hold.token) or 0, tonumber(hold.ended) or 0, tonumber(hold.room) or 0
+for _, grant in ipairs(grants_of(hold.object)) do
+local is_later = (tonumber(grant.token) or 0) > token and grant.at + SCORE_LEAD >= ended
+if is_later and grant.holder ~= hold.holder
+and ((tonumber(grant.permits) or 1) > room or slots.overlap(grant.slots, hold.slots)) then
+return grant.holder
+end
+end
+if hold.slots and hold.lease and not slots.overlap(hold.lease.slots, hold.slots) then
+return 'a change of the slots'
+end
+return nil
+end
+local function may_be_overtaken(hold)
+return hold.ended and hold.steps and not hold.overtakenby and not hold_records.is_complete(hold)
+end
+local function update_state(hold)
+local is_held = hold.lease and hold.lease.hold
+if (is_held and hold.token ~= hold.lease.token) or (hold.seen and not hold.token) then
+hold.unlisted, hold.token = '1', '0' -- 0.2.0 has begun it, or the record is lost
+hold_pods.add_step(hold, '', '')
+end
+if is_held then
+hold_records.activate(hold)
+elseif hold.seen then
+local last_held, is_superseded = legacy.read_hold_score(hold.seen)
+hold.state, hold.ended = is_superseded and 'superseded' or 'lost', hold.ended or text(last_held)
+elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then -- a controller of 0.2.0 has ended it
+hold.state, hold.outcome, hold.ended, hold.overtakenby = 'finished', 'Unknown', hold.ended or text(NOW), nil
+end
+end
+function hold_records.load(object, holder)
+local hold = read(object.id, holder)
+local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
+hold.object, hold.lease = object, is_live and membership.read(object, holder) or nil
+hold.seen = tonumber(call('ZSCORE', holds_key(), entry(hold)) or '')
+update_state(hold)
+hold_pods.update(hold)
+if may_be_overtaken(hold) and hold.checked ~= text(object.token) then
+hold.overtakenby, hold.checked = overtaker_of(hold), text(object.token)
+end
+if hold.stored.state then
+write(hold)
+elseif hold.state then
+hold_records.save(hold)
+end
+return hold
+end
+function hold_records.tabulate(object, limit)
+local index, rows = index_of(object.id), {}
+for _, listed in ipairs(members(index, 0, math.min(limit, SHOWN), 'REV')) do
+local hold = read_entry(listed)
+local is_listed = hold.state and index_of(hold.lock) == index
+local has_pods = string.find(hold.pods or '', ' joined ', 1, true)
+if is_listed and (has_pods or not hold_records.is_complete(hold)) and may_go_on() then
+hold = hold_records.load(object_named(hold.lock), hold.holder)
+local is_queued = call('HGET', hold.object.waiting, hold.holder)
+is_listed = hold.state ~= 'waiting' or hold.ended or hold.lease or is_queued -- else its pods have gone
+end
+if is_listed then
+rows[#rows + 1] = hold
+else
+call('ZREM', index, listed)
+end
+end
+return records.tabulate(rows, FIELDS.hold)
+end
+function hold_records.restore(row)
+local known = read(row.lock, row.holder)
+if known.granted or (row.state == 'waiting' and not row.ended) then
+return
+end
+row.stored = known.stored
+hold_records.save(row)
+if row.state ~= 'waiting' and not row.outcome then
+hold_records.tend(row, row.state == 'superseded' and legacy.superseded_score() or tonumber(row.ended) or NOW)
+end
+end
+lib.hold_records = {hold_records=hold_records}
+end
+do
+local hold_pods = lib.hold_pods.hold_pods
+local hold_records = lib.hold_records.hold_records
 local record = lib.journal.record
 local legacy = lib.legacy.legacy
+local member_name = lib.member_lists.member_name
 local membership = lib.membership.membership
 local holds_key = lib.names.holds_key
 local holds = {}
-do
-local LIST_TTL = 604800000 -- a week after the last use of any hold
-local function entry(object, holder)
-return object.id .. '\n' .. holder
-end
-function holds.seen(object, holder)
-return tonumber(call('ZSCORE', holds_key(), entry(object, holder)) or '')
-end
-function holds.note(object, holder, score)
-call('ZADD', holds_key(), text(score), entry(object, holder))
-call('PEXPIRE', holds_key(), LIST_TTL)
-end
-function holds.forget(object, holder)
-call('ZREM', holds_key(), entry(object, holder))
-end
-function holds.lease_of(object, holder)
-local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
-local lease = is_live and membership.read(object, holder)
-return lease and lease.hold and lease or nil
-end
-function holds.begin(object, holder)
-local lease = membership.read(object, holder)
-if not lease.hold then
-membership.share(lease)
-call('HSET', lease.key, 'hold', '1')
-lease.hold = true
-membership.settle(lease)
-end
-holds.note(object, holder, math.max(NOW, (holds.seen(object, holder) or 0) + 1))
-end
-function holds.let_go(lease, why)
-call('HDEL', lease.key, 'hold')
-lease.hold = false
-if not membership.settle(lease) then
-record(lease.object, 'released', lease.holder, lease.token, '', why)
+function holds.let_go(hold, why)
+hold.object.changed = true
+if hold.state == 'active' then
+call('HDEL', hold.lease.key, 'hold')
+hold.lease.hold, hold.ended = false, text(NOW)
+if not membership.settle(hold.lease) then
+record(hold.object, 'released', hold.holder, hold.token, '', why)
 end
 end
-function holds.supersede(object, holder)
-local lease = holds.lease_of(object, holder)
-if lease then
-holds.let_go(lease, 'its hold was superseded')
 end
-holds.note(object, holder, legacy.superseded_score())
+function holds.finish(hold, outcome, ttl)
+holds.let_go(hold, 'its hold has ended')
+hold.state, hold.outcome = hold.state == 'active' and 'finished' or hold.state, outcome
+if hold_records.is_complete(hold) then
+hold.overtakenby = nil
+end
+hold_records.tend(hold, nil)
+hold_records.save(hold, ttl)
+end
+function holds.supersede(object, holder, run)
+local hold = hold_records.load(object, holder)
+holds.let_go(hold, 'its hold was superseded')
+hold.state, hold.outcome, hold.token = 'superseded', nil, hold.token or '0'
+hold.run = hold.run or run
+hold_records.tend(hold, legacy.superseded_score())
+hold_records.save(hold)
+end
+function holds.wait_again(hold, anew)
+if hold_records.is_complete(hold) then
+hold.since, hold.steps, anew = nil, nil, true
+end
+if anew then
+hold.ended, hold.overtakenby, hold.pods, hold.unlisted = nil, nil, nil, nil
+end
+hold.state, hold.outcome, hold.object.changed = 'waiting', nil, true
+hold_records.tend(hold, nil)
+end
+local function is_out_of_turn(hold, ask)
+if not hold.overtakenby or (hold.run and hold.run ~= ask.run) then
+return false
+end
+local place = hold_pods.place_of(hold, ask.step)
+if place == 1 and ask.step ~= '' then
+return false
+end
+return hold.run or place -- without a run, a new name may be the next run's first step
+end
+local function obstacle(hold, ask)
+local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= ask.hold
+if needs_rerun and hold.state == 'superseded' then
+return 'superseded'
+elseif is_out_of_turn(hold, ask) then
+return 'lost', {overtaken_by = hold.overtakenby}
+elseif needs_rerun then
+return 'lost'
+end
+local predecessor = hold_pods.predecessor(hold, ask)
+local is_draining = hold.state == 'waiting' and not hold.ended and hold.lease and hold.lease.token == hold.token
+if predecessor or is_draining then
+hold.asked = text(NOW)
+hold.object.changed = hold_pods.put(hold, ask, 'replacing') or hold.object.changed
+hold_records.save(hold)
+return 'probing', {predecessor = predecessor}
+end
+return nil
 end
 function holds.objection(ask)
 for _, item in ipairs(ask.items) do
-local seen = holds.seen(item.object, ask.holder)
-local last_held, is_superseded = legacy.read_hold_score(seen or 0)
-if seen and last_held >= ask.hold and not holds.lease_of(item.object, ask.holder) then
-return is_superseded and 'superseded' or 'lost', item.object
+if not item.object.window then
+item.hold = hold_records.load(item.object, ask.holder)
+local code, remarks = obstacle(item.hold, ask)
+if code then
+ask.remarks = remarks
+return code, item.object, code == 'probing' and PROBE_WINDOW or nil
+end
 end
 end
 return nil
@@ -2199,10 +2548,52 @@ end
 function holds.lacking(ask)
 local items = {}
 for _, item in ipairs(ask.items) do
-items[#items + 1] = not holds.lease_of(item.object, ask.holder) and item or nil
+if not item.hold or item.hold.state ~= 'active' then
+items[#items + 1] = item
+end
 end
 return #items > 0 and items or ask.items
 end
+function holds.queue(hold, ask)
+if hold.state ~= 'active' and not hold.lease then
+if hold.state ~= 'waiting' then
+holds.wait_again(hold, false)
+end
+if not hold.ended then
+hold.run = ask.run
+end
+hold_records.save(hold)
+end
+end
+function holds.join(hold, ask)
+local lease = hold.lease
+if hold.overtakenby or hold_records.is_complete(hold) then -- this is the first step of a run
+hold.since, hold.steps = nil, nil
+if lease.token ~= hold.token then
+hold.pods, hold.unlisted = nil, nil
+end
+end
+if not lease.hold then
+membership.share(lease)
+call('HSET', lease.key, 'hold', '1')
+lease.hold = true
+membership.settle(lease)
+end
+hold.run = ask.run
+hold_pods.add_step(hold, ask.job, ask.step)
+hold_pods.put(hold, ask, 'joined')
+hold_records.activate(hold)
+hold_records.tend(hold, math.max(NOW, (hold.seen or 0) + 1))
+hold_records.save(hold)
+end
+function holds.of_pod(object, ask)
+for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
+local lease = membership.read(object, holder)
+if lease and lease.hold and membership.has_client(lease, member_name(ask.pod, ask.uid, ask.node)) then
+return holder
+end
+end
+return nil
 end
 lib.holds = {holds=holds}
 end
@@ -3489,42 +3880,68 @@ end)
 end
 do
 local finish = lib.finish.finish
+local hold_records = lib.hold_records.hold_records
 local holds = lib.holds.holds
 local USES = lib.keys.USES
 local moment_after = lib.leases.moment_after
-local legacy = lib.legacy.legacy
 local membership = lib.membership.membership
 local object_for = lib.permits.object_for
-local function keep(object, holder, lease, seen)
-if lease then
-membership.prolong(lease, moment_after(lease.ttl))
-holds.note(object, holder, NOW)
-return 'renewed', NOW
-elseif seen == 0 then
-return 'absent', 0
+local function keep(hold, known)
+if hold.state == 'active' then
+membership.prolong(hold.lease, moment_after(hold.lease.ttl))
+hold_records.tend(hold, NOW)
+hold_records.save(hold)
+return 'renewed'
+elseif hold.seen or (known ~= 0 and not hold.token) then
+hold_records.tend(hold, hold.seen or known)
+hold = hold_records.load(hold.object, hold.holder)
+hold_records.save(hold)
+return hold.state == 'superseded' and 'superseded' or 'lost'
 end
-holds.note(object, holder, seen)
-local _, is_superseded = legacy.read_hold_score(seen)
-return is_superseded and 'superseded' or 'lost', seen
+return 'absent'
 end
 operation('permit_hold', FREES, function()
-local holder, action, known = ARGV[1], ARGV[2], whole(3, 'seen', -2 ^ 53)
-local object = object_for(USES)
-local lease, seen = holds.lease_of(object, holder), holds.seen(object, holder) or known
-local code = 'unchanged'
+local action, known, memory = ARGV[2], whole(3, 'seen', -2 ^ 53), whole(4, 'memory', 1)
+local hold = hold_records.load(object_for(USES), ARGV[1])
+local code = 'released'
 if action == 'keep' then
-code, seen = keep(object, holder, lease, seen)
-elseif seen == known then
-code = 'released'
-if lease then
-holds.let_go(lease, action == 'end' and 'its hold has ended' or 'its hold was given up')
-end
-if action == 'end' then
-holds.forget(object, holder)
-end
+code = keep(hold, known)
+elseif hold.seen and hold.seen ~= known then
+code = 'unchanged'
+elseif action == 'give-up' then
+holds.let_go(hold, 'its hold was given up')
+elseif hold.seen then
+holds.finish(hold, action, memory)
 end
 finish()
-return {code, -1, text(seen), lease and lease.ttl or 0}
+return {code, -1, text(hold.seen or known), hold.lease and hold.lease.ttl or 0, text(tonumber(hold.granted) or NOW)}
+end)
+end
+do
+local finish = lib.finish.finish
+local hold_pods = lib.hold_pods.hold_pods
+local hold_records = lib.hold_records.hold_records
+local holds = lib.holds.holds
+local USES = lib.keys.USES
+local object_for = lib.permits.object_for
+local FIELDS, records = lib.records.FIELDS, lib.records.records
+operation('permit_hold_record', FREES, function()
+local hold, action = hold_records.load(object_for(USES), ARGV[1]), ARGV[2]
+if hold.state == 'active' and action == 'unstarted' then
+if hold_pods.strike(hold, ARGV[3]) then
+holds.let_go(hold, 'its hold has never run')
+holds.wait_again(hold, true)
+end
+hold_records.save(hold)
+elseif hold.state and hold.state ~= 'active' and (action == 'resume' or action == 'restart') then
+holds.wait_again(hold, action == 'restart')
+hold_records.save(hold)
+end
+finish()
+if not hold.state then
+return {'absent', -1}
+end
+return {'read', -1, 'holds', records.tabulate({hold}, FIELDS.hold)}
 end)
 end
 do
@@ -3545,6 +3962,7 @@ end)
 end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
+local hold_records = lib.hold_records.hold_records
 local read_fields = lib.journal.read_fields
 local listeners_of, listening = lib.listeners.listeners_of, lib.listeners.listening
 local membership = lib.membership.membership
@@ -3634,12 +4052,13 @@ return {'absent', -1}
 end
 local opened = #OBJECTS
 local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the queue
+local holds = not object.parent and hold_records.tabulate(object, holders_limit)
 if #OBJECTS > opened then
-finish() -- they have left the queues of further objects
+finish() -- waiters have left the queues of further objects, and holds have opened their keys
 end
 local reply = {'read', until_moment(next_moment(object))}
 local snapshot = {
-now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters,
+now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
 waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
 }
 if not object.window then -- a start is not held
@@ -4098,7 +4517,7 @@ end
 function conflicts.lose(ask, object)
 local winner = object.conflict == 'Skip' and members(object.leases, 0, 1)[1] or newest.of(object).holder
 if ask.hold then
-holds.supersede(object, ask.holder)
+holds.supersede(object, ask.holder, ask.run)
 end
 record(object, 'superseded', ask.holder, '', '', winner)
 return winner
@@ -4186,7 +4605,11 @@ local shares = lib.shares.shares
 local acquire_shortcut = lib.shortcuts.acquire_shortcut
 local serve = lib.turns.serve
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
-local TEXT_OPTIONS = {block = true, client = true, ended = true, installation = true, work = true}
+local NUMBER_OPTIONS = {hold = true, parallelism = true, time = true}
+local TEXT_OPTIONS = {
+block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
+work = true,
+}
 local function open_items(asked)
 for _, item in ipairs(asked.items) do
 item.object = object_named(item.id, MAKES)
@@ -4196,7 +4619,7 @@ local function read_pairs(asked)
 for i = 11, #ARGV, 2 do
 local name = ARGV[i - 1]
 asked.is_plain = asked.is_plain and plain.OPTIONS[name]
-if name == 'time' or name == 'hold' then
+if NUMBER_OPTIONS[name] then
 asked[name] = whole(i, name, 0)
 elseif TEXT_OPTIONS[name] then
 asked[name] = ARGV[i]
@@ -4412,11 +4835,13 @@ end
 return wait_in_line(asked)
 end
 local function decide_for_hold(asked)
-local code, object = holds.objection(asked)
+asked.step, asked.job, asked.index = asked.step or '', asked.job or '', asked.index or ''
+asked.parallelism = asked.parallelism or 1
+local code, object, next_change = holds.objection(asked)
 if code then
-return code, object
+return code, object, next_change
 end
-local all, next_change = asked.items
+local all = asked.items
 asked.items = holds.lacking(asked)
 drop_outdated(asked)
 code, object, next_change = decide(asked)
@@ -4424,9 +4849,18 @@ if code == 'granted' and #asked.items < #all then
 asked.items, CALLER_TOKENS = all, false
 code, object, next_change = continue(asked)
 end
-for _, item in ipairs(code == 'granted' and not is_parked(asked.id) and all or {}) do
-if not item.object.window then
-holds.begin(item.object, asked.holder)
+local joins = code == 'granted' and not is_parked(asked.id)
+if joins then
+local refusal, at, again = holds.objection(asked)
+if refusal then
+return refusal, at, again
+end
+end
+for _, item in ipairs(all) do
+if item.hold and joins then
+holds.join(item.hold, asked)
+elseif item.hold and code == 'queued' then
+holds.queue(item.hold, asked)
 end
 end
 return code, object, next_change
@@ -4528,7 +4962,9 @@ end
 if code == 'queued' and not object.epoch then
 code = 'absent'
 end
-return records.append({code, next_change}, {
+local is_blocked_in_pod = asked.uid ~= '' and not asked.hold and (code == 'queued' or code == 'refused')
+return records.append(records.append({code, next_change}, asked.remarks or {}), {
+own_hold = is_blocked_in_pod and holds.of_pod(object, asked),
 object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
 permits = object.permits, now_ms = text(NOW), retry_after_ms = code == 'refused' and retry_after(asked),
 cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
@@ -4888,7 +5324,7 @@ end
 do
 local finish, next_moment = lib.finish.finish, lib.finish.next_moment
 local pod_fields = lib.guests.pod_fields
-local holds = lib.holds.holds
+local hold_records = lib.hold_records.hold_records
 local record, set, wake = lib.journal.record, lib.journal.set, lib.journal.wake
 local keys = lib.keys.keys
 local add_lease, moment_after, set_permits = lib.leases.add_lease, lib.leases.moment_after,
@@ -4953,7 +5389,7 @@ for _, member in ipairs(lease.left or {}) do
 call('HSET', twin, MEMBER .. member, end_of(moment))
 end
 if lease.hold then
-holds.note(object, lease.holder, NOW)
+hold_records.tend({lock = object.id, holder = lease.holder}, NOW)
 end
 if moment ~= math.huge then
 call('PEXPIREAT', twin, text(moment))
@@ -4992,6 +5428,11 @@ for _, lease in ipairs(lost.lists.holders or {}) do
 if is_in_use(object, lease) then
 bring_back(object, lease)
 restored = restored + 1
+end
+end
+for _, hold in ipairs(lost.lists.holds or {}) do
+if hold.lock and hold.holder and hold.state and may_go_on() then
+hold_records.restore(hold)
 end
 end
 set(object, 'token', text(object.token))

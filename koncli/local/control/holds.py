@@ -60,7 +60,7 @@ class HoldLoop:
                 end = HoldEnd.of(hold.holder, namespace)
                 if end and end.ref.namespace in homes and self._is_ours(end, asking):
                     await self._k.driver.run(holds.renew(hold))
-                    verdict = "end" if is_over else await self._judge(hold, end)
+                    verdict: Verdict = "Unknown" if is_over else await self._judge(hold, end)
                     await self._k.driver.run(holds.conclude(hold, verdict))
 
     def _is_ours(self, end: HoldEnd, asking: Sequence[Pod]) -> bool:
@@ -73,7 +73,7 @@ class HoldLoop:
         if not end.uid:
             return await self._k.driver.run(holds.judge_barrier(hold, end.ref))
         running = (jobs.Job.of(job_body(job)) for job in self._cluster.jobs if job.ended is None)
-        return "keep" if any(decisions.keeps_hold(job, end) for job in running) else "end"
+        return "keep" if any(decisions.keeps_hold(job, end) for job in running) else "JobEnded"
 
     async def _judge_holders(self) -> None:
         """Delete the pods that are superseded, and those that keep permits from others and cannot start."""
@@ -92,7 +92,17 @@ class HoldLoop:
             # During each attempt to start, a local container counts as running. That must not restart the timeout.
             if seen.containers.stuck and (start := decisions.follow_start(self._starts.get(pod), seen, now)):
                 self._starts[pod], stop = decisions.stop_if_stuck(start, held, now)
+                if stop:
+                    await self._give_way(self._starts[pod], stop)
+
+    async def _give_way(self, start: decisions.FailedStart, stop: decisions.Stop) -> None:
+        """Delete a pod that cannot start, with those that share its fate."""
+        stuck = {pod: pods.Pod.of(pod_body(pod)) for pod in self._starts if not pod.stopping}
+        for pod, seen in stuck.items():
+            if decisions.goes_with(start.pod, seen):
                 self._evict(pod, stop, "keeps permits from others and cannot start")
+                if decisions.has_never_run(seen):
+                    await self._k.driver.run(holds.note_unstarted(seen.acquires, seen.hold, seen.uid))
 
     def _evict(self, pod: Pod, stop: decisions.Stop | None, why: str) -> None:
         if stop and pod not in self._deleting:

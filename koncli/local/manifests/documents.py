@@ -40,7 +40,7 @@ from konductor_core.models.manifests import Manifest, is_of_other_group
 from konductor_core.pods.annotations import CONNECTION_SECRET, URL_KEY
 from konductor_core.values.guests import listed
 from konductor_core.values.identity import GROUP, ObjectRef
-from konductor_core.values.kube_objects import job_labels
+from konductor_core.values.kube_objects import KubeJob, job_labels
 from konductor_core.values.names import check_name
 from konductor_core.work.schedules import SCHEDULED, job_name
 from konductor_webhook.injection.environment import NO_JOB, PodJob
@@ -226,7 +226,8 @@ class Documents:
 
             def injected(index: int | None) -> Fields:
                 pod = as_pod_of(template, job_labels(name, uid), index=index)
-                return self._inject(pod, body, where, place, PodJob(completions_of(spec), scheduled))
+                of_job = PodJob(completions_of(spec), scheduled, parallelism=KubeJob({"spec": spec}).parallelism)
+                return self._inject(pod, body, where, place, of_job)
 
             first = injected(0 if spec.get("completionMode") == "Indexed" else None)
             job = read_job(Fields(body, where, self.refusals, path), first, name, uid)

@@ -93,6 +93,8 @@ def project(
     if keys is not None:
         document = {name: value for name, value in document.items() if name not in _LISTS}
         document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_keys(keys, room)}
+        if isinstance(status, PermitStatus) and status.holds:
+            document["holds"] = _document(status, {}, room)["holds"]
     if blocked := next(filter(None, map(_blocked_by, (shown, *(keys.statuses if keys else ())))), ""):
         document["blockedBy"] = blocked
     document["observedGeneration"] = generation
@@ -144,7 +146,7 @@ def _document(status: Status, before: Mapping[str, Any], room: int) -> dict[str,
     if "holders" in document:
         # Redis has them in the order of their expiry, which every renewal changes.
         document["holders"].sort(key=lambda each: (each["since"], each["holder"]))
-    for name in [name for name in (*_LISTS, "failures") if isinstance(document.get(name), list)]:
+    for name in [name for name in (*_LISTS, "failures", "holds") if isinstance(document.get(name), list)]:
         document[name] = _cut(document[name], room)
     return document
 

@@ -19,7 +19,7 @@ from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.maintenance.restore import RecoveredState
-from konductor_core.models import STATUSES, BarrierSpec, LockSpec, Pause, SemaphoreSpec, Status
+from konductor_core.models import STATUSES, BarrierSpec, Hold, LockSpec, Pause, SemaphoreSpec, Status
 from konductor_core.models.base import fields_of, json_name, shape_of
 from konductor_core.models.storing import encode_status
 from konductor_core.pods.annotations import ENABLED_LABEL
@@ -139,8 +139,10 @@ class Restore:
         The object itself comes after them. Until then, nothing is granted, and the holders that are back renew.
         """
         for row in reversed(resource.status.get("keys") or []):
-            state, losses = recover(row, spec)
             ref = resource.key._replace(key=row["key"])
+            # Pods can join the lease of a key as soon as that is back, so the records of its holds come with it.
+            holds = [hold for hold in resource.status.get("holds") or [] if hold["lock"] == ref.id]
+            state, losses = recover({**row, "holds": holds}, spec)
             if losses:
                 log.warning("%s: restored, but %s", ref, losses)
             if state is not None:
@@ -192,6 +194,7 @@ def recover_keyed(status: Mapping[str, Any], spec: Spec) -> tuple[RecoveredState
     if not isinstance(spec, SemaphoreSpec | LockSpec):
         return state, _unlisted(status, "keys")
     state.fields["paused"] = _stored_pause(status, "")
+    state.lists["holds"] = [encode_status(Hold, hold) for hold in status.get("holds") or []]
     listed = sum(any(map(row.get, _USES)) or bool(_stored_pause(row, row["key"])) for row in keys)
     missing = int(status.get("keysBusy", 0)) - listed
     if missing <= 0:

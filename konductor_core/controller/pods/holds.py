@@ -135,7 +135,7 @@ class Holds:
         """Return whether a hold goes on. Users of a namespace can list any hold there, so others' names are checked."""
         end = HoldEnd.of(hold.holder, hold.namespace)
         if end is None or not self._view.invites(hold.namespace, end.ref.namespace):
-            return "end" if end is None else "give-up"
+            return "Unknown" if end is None else "give-up"
         self._ended_by[end.ref.parent].add((hold.namespace, hold.holder))
         if not end.uid:
             is_whole = await self._store.run(upkeep.is_marked(end.ref.namespace))
@@ -148,7 +148,7 @@ class Holds:
             raise TimeoutError
         async with asyncio.timeout(API_TIMEOUT):  # the watch may be behind
             body = await self._api.get(end.ref)
-        return "keep" if keeps_hold(None if body is None else Job.of(body), end) else "end"
+        return "keep" if keeps_hold(None if body is None else Job.of(body), end) else "JobEnded"
 
     def _forget(self, hold: TendedHold) -> None:
         del self._known[hold.namespace][hold.holder]

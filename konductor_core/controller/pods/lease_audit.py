@@ -92,19 +92,20 @@ class LeaseAudit:
 
     async def _account_for(self, pod: Pod, ref: ObjectRef) -> bool:
         """Pass on a pod's lease or its loss. Return False if the lease is missing, and the history does not say why."""
-        holder = _holder_of(pod, ref.namespace)
-        if lease := await self._store.run(upkeep.lease_of(keys_of(ref), holder)):
-            self._lost_leases.hold(pod.uid, ref, holder, *lease)
-            return True
+        holders = _holders_of(pod, ref.namespace)
+        for holder in holders:
+            if lease := await self._store.run(upkeep.lease_of(keys_of(ref), holder)):
+                self._lost_leases.hold(pod.uid, ref, holder, *lease)
+                return True
         status = await self._store.read(ref, holders=ALL_HOLDERS)  # this ends an expired lease, or gives it its grace
         defined = status or await self._store.glance(ref.parent)
         if defined is None or (isinstance(defined.spec, SemaphoreSpec) and defined.spec.window_ms):
             return True  # a deleted object has no next holder, and a start no lease
         for held in status.holders if isinstance(status, PermitStatus) else ():
-            if held.holder == holder or any(user.uid == pod.uid for user in held.users):
+            if held.holder in holders or any(user.uid == pod.uid for user in held.users):
                 self._lost_leases.hold(pod.uid, ref, held.holder, held.token, held.since_ms)
                 return True
-        end = _last_end(await self._store.run(objects.events(keys_of(ref), HISTORY, None)), holder, pod.uid)
+        end = _last_end(await self._store.run(objects.events(keys_of(ref), HISTORY, None)), holders, pod.uid)
         if end is not None and (cause := cause_of(end)):
             self._lost_leases.lose(pod, ref, cause)
         return end is not None
@@ -114,20 +115,19 @@ def _relies_on_leases(pod: Pod) -> bool:
     return pod.containers.is_initialized and pod.is_active and bool(pod.acquires)
 
 
-def _holder_of(pod: Pod, namespace: str) -> str:
-    """Return the name under which the acquire container of a pod holds the leases of a namespace."""
-    wanted = pod.wanted
-    name = wanted.hold_holder(pod.job, pod.job_uid) or wanted.holder_of(pod.key.name, pod.uid, pod.node)
-    return holder_in(namespace, pod.key.namespace, name)
+def _holders_of(pod: Pod, namespace: str) -> list[str]:
+    """Return the names under which a pod may hold the leases of a namespace. After its hold, it holds for itself."""
+    own = holder_in(namespace, pod.key.namespace, pod.wanted.holder_of(pod.key.name, pod.uid, pod.node))
+    return [pod.hold, own] if pod.hold else [own]
 
 
-def _last_end(history: Sequence[Event], holder: str, uid: str) -> Event | None:
-    """Return the event that has ended the last lease of a holder, or the later report of the pod's keeper."""
+def _last_end(history: Sequence[Event], holders: list[str], uid: str) -> Event | None:
+    """Return the event that has ended the last lease of a pod, or the later report of the pod's keeper."""
     for event in reversed(history):
         if event.type == "lost" and pod_of_loss(event.detail or "") == uid:
             return event
-        if event.holder == holder and event.type in _ENDS:
+        if event.holder in holders and event.type in _ENDS:
             return event
-        if event.holder == holder and event.type == "granted":
+        if event.holder in holders and event.type == "granted":
             break
     return None

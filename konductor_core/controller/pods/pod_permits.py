@@ -372,6 +372,7 @@ def _asker_for(pod: Pod, installation: str) -> _Asker | None:
             priority=wanted.priority,
             job=pod.stamp if pod.stamp.uid else JobStamp(pod.uid),
             is_hold=bool(hold),
+            role=pod.role,
             installation=installation,
         )
     except InvalidInput as error:

@@ -305,6 +305,8 @@ def _queue(request: AcquireRequest, mode: str, reply: Reply, deadline: WaitDeadl
     if mode == "try":
         raise refusal(request, reply)
     if reply.code == Code.PROBING:
+        if reply.predecessor:
+            yield from deadline.report(reply.usage)
         now = yield Clock()
         yield Sleep(min(reply.next_change_ms / 1000, deadline.left(now)))
         return NO_MESSAGE

@@ -19,6 +19,7 @@ from konductor_core.flows.protocol.objects import absent
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.guests import guest_of, not_shared
+from konductor_core.values.holds import rerun_command
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import MEMBERS_LIMIT
 
@@ -115,7 +116,13 @@ def _of_members(request: AcquireRequest, reply: Reply) -> KonductorError:
             f"holder {holder} has {MEMBERS_LIMIT} pods and clients at {name}, which is the limit",
             hint="run fewer pods or processes under one holder at a time",
         )
+    rerun = rerun_command(holder, request.objects[0].namespace)
+    if reply.overtaken_by:
+        return LeaseLost(
+            f"{name} went to {reply.overtaken_by} after the hold {holder} had ended, so this step cannot continue it",
+            hint=f"{rerun} --from-start; that repeats the run from its first step, and --force continues it anyway",
+        )
     return LeaseLost(
-        f"{holder} has lost {name} since its first pod acquired it, and others may have held it meanwhile",
-        hint="check what they have changed; koncli rerun starts a new hold",
+        f"{name} was lost by the hold {holder}: its lease has expired or was released, or the object was reset",
+        hint=f"start the hold again with {rerun}",
     )

@@ -7,13 +7,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput, NotFound, WaitTimeout
-from konductor_core.flows.protocol.records import to_record
+from konductor_core.flows.protocol.records import to_record, to_words
 from konductor_core.flows.protocol.steps import REPORTED, Call
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage import keys
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import JobStamp, Sharing, member_name
+from konductor_core.values.members import JobStamp, PodRole, Sharing, member_name
 from konductor_core.values.process import Owner, new_request_id
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ class AcquireRequest:
 
     `claims` says that the caller may begin with a claim, because a thread or task next to it will confirm it. With a
     `client`, it is a member of its own; without one it acts for its pod or host. `sharing` says which other clients of
-    its holder give way to it. With `is_hold`, the leases outlast their members.
+    its holder give way to it. With `is_hold`, the leases outlast their members, and the pod has a `role`.
     """
 
     __slots__ = (
@@ -71,6 +71,7 @@ class AcquireRequest:
         client: str = "",
         job: JobStamp = JobStamp(),  # noqa: B008 - immutable
         is_hold: bool = False,
+        role: PodRole = PodRole(),  # noqa: B008 - immutable
         sharing: Sharing | None = None,
     ) -> None:
         self.objects = objects
@@ -96,7 +97,7 @@ class AcquireRequest:
         if job.uid and any(each.kind is Kind.MUTEX for each in objects):
             self._tail += ("work", job.uid) if job.time_ms is None else ("work", job.uid, "time", job.time_ms)
         if is_hold:
-            self._tail += ("hold", job.rerun_ms)
+            self._tail += ("hold", job.rerun_ms, *to_words(role.options))
 
     @property
     def lists(self) -> tuple[str, ...]:
@@ -164,6 +165,12 @@ class Reply(NamedTuple):
     """1 if the request is not plain: after a grant it is sent again, and a renewal does not confirm it."""
     clients: str = ""
     """Of the code `held`: the other clients that hold under this name, one on each line."""
+    overtaken_by: str = ""
+    """Of the code `lost`: the holder that has had the object since the request's hold."""
+    predecessor: str = ""
+    """Of the code `probing`: the pod that still does the same work in the request's hold."""
+    own_hold: str = ""
+    """The holder of a hold that has the object, if the request comes from one of its pods under another name."""
     sent: float = 0.0
     """The moment of the boot clock just before the request was sent."""
 
@@ -191,6 +198,13 @@ class Reply(NamedTuple):
     @property
     def usage(self) -> str:
         """The usage of the object, in the words of its kind."""
+        if self.predecessor:
+            return f"pod {self.predecessor}, an earlier attempt in the same hold, has not ended yet"
+        if self.own_hold:
+            return (
+                f"this pod's own hold {self.own_hold} has it, and keeps it until this pod has ended: "
+                "the pod need not acquire it again"
+            )
         kind = self.object.partition("/")[0]
         if kind == Kind.ONCE.key:
             return "it is running" if self.in_use else "it is not running"

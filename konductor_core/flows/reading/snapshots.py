@@ -19,6 +19,7 @@ from konductor_core.models import (
     BarrierStatus,
     Failure,
     GateStatus,
+    Hold,
     Holder,
     LeaseMember,
     Listener,
@@ -134,6 +135,7 @@ def _of_permits(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -
         "pauses": Pause.in_force(own_pause, parents_pause, keys.key),
         "holders": tuple(_holder(keys, row, winners.get(row["token"], "")) for row in rows_of(reply, "holders")),
         "waiters": waiters_of(keys, rows_of(reply, "waiters")),
+        "holds": tuple(map(decoder(Hold), rows_of(reply, "holds"))),
         "namespaces": tuple(map(decoder(NamespaceUse), rows_of(reply, "namespaces"))),
         "counters": {name: int(meta.get(field) or 0) for field, name in _PERMIT_COUNTERS.items()},
     }

@@ -15,6 +15,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import ACQUIRER, CONNECTION_DIRECTORY, CONNECTION_SECRET, KEEPER, RUN_DIRECTORY
 from konductor_core.values import amounts
 from konductor_core.values.durations import to_text
+from konductor_core.values.members import HOLD_ROLE, PodRole
 from konductor_core.values.names import LABEL_MAX
 from konductor_core.values.quantities import Amount, milli
 from konductor_core.values.shapes import items, mapping, named
@@ -123,7 +124,7 @@ class Builder:
 
     A `user` of None leaves it to the image or the pod. `token` is that of `token_mounts`. An image without
     `is_current` may be of an earlier release, and gets none of the newer options. `app` has the names of the pod's own
-    containers. `hold` is the holder of its hold, if it has one.
+    containers. `hold` is the holder of its hold, if it has one, and `role` its part in that.
     """
 
     wanted: Coordination
@@ -136,6 +137,7 @@ class Builder:
     is_current: bool = True
     app: Sequence[str] = ()
     hold: str = ""
+    role: PodRole | None = None
 
     @property
     def hands_over(self) -> bool:
@@ -171,7 +173,10 @@ class Builder:
             args += ["--after", wait.id, "forever" if wait.timeout_ms is None else to_text(wait.timeout_ms)]
         if self.hands_over:
             args += ["--hand-over"]
-        return self._container(ACQUIRER, "acquire", *args)
+        container = self._container(ACQUIRER, "acquire", *args)
+        if self.role:  # a variable, because an image of 0.2.0 would refuse an option
+            container["env"].append({"name": HOLD_ROLE, "value": str(self.role)})
+        return container
 
     def keeper(self) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""

@@ -19,7 +19,7 @@ from konductor_core.pods.annotations import (
     Annotation,
 )
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID, JobId, KubePod
-from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.values.members import JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.participants import VARIABLES, participant_of
 from konductor_core.values.process import INSTALLATION
 from konductor_core.values.shapes import items, mapping, named, text, words
@@ -39,6 +39,7 @@ __all__ = [
     "environment",
     "job_of",
     "plain_identity",
+    "role_in_hold",
     "uses_redis",
     "with_missing",
     "work_annotations",
@@ -61,6 +62,7 @@ class PodJob:
     is_unread: bool = False
     created_ms: int = 0
     rerun_ms: int = 0
+    parallelism: int = 1
 
     def stamp(self, uid: str) -> JobStamp:
         """Return how new the Job with this uid is."""
@@ -120,6 +122,16 @@ def work_annotations(metadata: Json, job: PodJob) -> dict[str, str]:
         return {WORK: name} if name else {}
     is_pool = job.completions not in {None, 1} and JOB_INDEX not in mapping(metadata, "annotations", "metadata.")
     return {WORK: job.work or job_name or job_uid, **({POOL: "true"} if is_pool else {})}
+
+
+def role_in_hold(metadata: Json, wanted: Coordination, job: PodJob) -> PodRole:
+    """Return the role of a pod with its `work_annotations`."""
+    annotations = mapping(metadata, "annotations", "metadata.")
+    step, (job_name, job_uid) = annotations.get(WORK, ""), job_of(metadata)
+    if not job_uid:
+        return PodRole(annotations.get(Annotation.ARRIVAL_ID, step).strip(), run=wanted.run)
+    parallelism = job.parallelism if POOL in annotations else 1
+    return PodRole(step, job_name, annotations.get(JOB_INDEX, ""), parallelism, wanted.run)
 
 
 def environment(

@@ -51,6 +51,7 @@ from konductor_webhook.injection.environment import (
     environment,
     job_of,
     plain_identity,
+    role_in_hold,
     uses_redis,
     with_missing,
     work_annotations,
@@ -151,6 +152,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         is_current=bool(hold)
         or (wanted.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
         hold=hold,
+        role=role_in_hold({**metadata, "annotations": plain}, wanted, job) if hold else None,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
     )
     found = [*doubted, *warnings_about(wanted, spec), *starved(spec)]

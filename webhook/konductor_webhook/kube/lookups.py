@@ -6,6 +6,7 @@ import asyncio
 import logging
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.pods.annotations import Annotation
 from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_core.work.schedules import (
     FIRST_CREATED,
@@ -73,7 +74,10 @@ class Jobs:
             return PodJob(scheduled=f"its Job cannot be read: {error}", is_unread=True)
         if len(self._known) >= MAX_CACHED:
             self._known.clear()
-        if job.spec.get("completions") or found.completions != 1:  # a work queue of one pod may get more later
+        # The parallelism can change: a work queue of one pod may get more, and a hold admits as many as it says.
+        is_single_queue = not job.spec.get("completions") and found.completions == 1
+        is_pool_in_hold = found.completions != 1 and not job.is_indexed and Annotation.HOLD_UNTIL in pod.annotations
+        if not is_single_queue and not is_pool_in_hold:
             self._known[uid] = found
         return found
 
@@ -96,6 +100,7 @@ class Jobs:
             work,
             created_ms=int(first.timestamp()) * 1000 if first else 0,
             rerun_ms=job.created_ms if is_rerun else 0,
+            parallelism=job.parallelism,
         )
 
 

@@ -101,39 +101,39 @@ spec:
             type: object
             description: The state that the controller observed last.
             properties:
-              key: &id001
+              key: &id002
                 description: For a keyed object, the key that this status describes.
                 type: string
-              epoch: &id002
+              epoch: &id003
                 description: The epoch of the object. A new epoch starts with nothing held and nothing arrived.
                 type: string
-              createdAt: &id003
+              createdAt: &id004
                 description: The time at which this epoch began.
                 type: string
                 format: date-time
-              ttl: &id004
+              ttl: &id005
                 description: The TTL of a lease unless it is renewed; 0 means until it is released.
                 type: string
-              keyed: &id005
+              keyed: &id006
                 description: Give each key a state of its own, such as each night or each customer.
                 type: boolean
-              keyTTL: &id006
+              keyTTL: &id007
                 description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
                   leases; otherwise 168h.
                 type: string
-              maxBypass: &id007
+              maxBypass: &id008
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
                   forever is no limit.
                 type: string
-              waiting: &id008
+              waiting: &id009
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id009
+              holdersTotal: &id010
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id010
+              holders: &id011
                 description: The holders.
                 type: array
                 items:
@@ -153,7 +153,7 @@ spec:
                       description: The names of its permits, if they have names.
                       type: array
                       x-kubernetes-list-type: set
-                      items:
+                      items: &id001
                         type: string
                         pattern: ^[^\s,]+$
                         maxLength: 128
@@ -217,7 +217,7 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
-              waiters: &id011
+              waiters: &id012
                 description: The waiters.
                 type: array
                 items:
@@ -275,7 +275,7 @@ spec:
                           client:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
-              namespaces: &id012
+              namespaces: &id013
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -292,7 +292,98 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              pauses: &id013
+              holds: &id014
+                description: The last 50 holds of the object and its keys, incomplete ones first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    holder:
+                      description: The holder, which names the Job or barrier that ends the hold.
+                      type: string
+                    lock:
+                      description: The object with its key, such as mutex/staging.
+                      type: string
+                    state:
+                      description: The state.
+                      type: string
+                      enum:
+                      - waiting
+                      - active
+                      - finished
+                      - lost
+                      - superseded
+                    run:
+                      description: The run of its pods.
+                      type: string
+                    outcome:
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      type: string
+                    since:
+                      description: The time of its first request.
+                      type: string
+                      format: date-time
+                    grantedAt:
+                      description: The start of its last lease.
+                      type: string
+                      format: date-time
+                    endedAt:
+                      description: When it was last active; absent while it is.
+                      type: string
+                      format: date-time
+                    token:
+                      description: The token of its last lease, or 0.
+                      type: integer
+                      format: int64
+                    slots:
+                      description: The slots of that lease.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items: *id001
+                    room:
+                      description: The permits that this lease has left to others.
+                      type: integer
+                      format: int64
+                    overtakenBy:
+                      description: The first holder since then that the lease would have excluded.
+                      type: string
+                    steps:
+                      description: Its first 100 steps, in the order in which they joined.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          job:
+                            description: The Job of its first attempt, if it has one.
+                            type: string
+                          name:
+                            description: 'The name that its attempts share: of a Job, arrival or pod.'
+                            type: string
+                    pods:
+                      description: Its pods.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          name:
+                            description: The name of the pod.
+                            type: string
+                          state:
+                            description: joined, left, or replacing while it waits for an earlier attempt to end.
+                            type: string
+                          index:
+                            description: Its completion index.
+                            type: string
+                          step:
+                            description: The name of its step.
+                            type: string
+                    unlisted:
+                      description: True if it has had pods that are not listed.
+                      type: boolean
+              pauses: &id015
                 description: The pauses of the object and of the key, the one that ends last first.
                 type: array
                 items:
@@ -315,41 +406,41 @@ spec:
                       description: The end time; absent if it lasts until a resume.
                       type: string
                       format: date-time
-              counters: &id014
+              counters: &id016
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              completedBy: &id015
+              completedBy: &id017
                 description: The runner that completed it.
                 type: string
-              doneAt: &id016
+              doneAt: &id018
                 description: The time of the completion.
                 type: string
                 format: date-time
-              result: &id017
+              result: &id019
                 description: The result that the runner reported.
                 type: string
-              failures: &id018
+              failures: &id020
                 description: The number of failed runs.
                 type: integer
                 format: int64
-              failedAt: &id019
+              failedAt: &id021
                 description: The time of the last failure.
                 type: string
                 format: date-time
-              failedBy: &id020
+              failedBy: &id022
                 description: The runner that failed last.
                 type: string
-              reason: &id021
+              reason: &id023
                 description: The reason of the failure.
                 type: string
-              listening: &id022
+              listening: &id024
                 description: The number of waiters that would not run it themselves.
                 type: integer
                 format: int64
-              listeners: &id023
+              listeners: &id025
                 description: Waiters that do not run it.
                 type: array
                 items:
@@ -371,14 +462,14 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              phase: &id024
+              phase: &id026
                 type: string
                 enum:
                 - Pending
                 - Running
                 - Done
                 description: Done once completed, Running while a runner has the lease, else Pending.
-              executor: &id025
+              executor: &id027
                 type: string
                 description: The present runner, or the one that completed it; absent without one.
               keys:
@@ -387,31 +478,32 @@ spec:
                 items:
                   type: object
                   properties:
-                    key: *id001
-                    epoch: *id002
-                    createdAt: *id003
-                    ttl: *id004
-                    keyed: *id005
-                    keyTTL: *id006
-                    maxBypass: *id007
-                    waiting: *id008
-                    holdersTotal: *id009
-                    holders: *id010
-                    waiters: *id011
-                    namespaces: *id012
-                    pauses: *id013
-                    counters: *id014
-                    completedBy: *id015
-                    doneAt: *id016
-                    result: *id017
-                    failures: *id018
-                    failedAt: *id019
-                    failedBy: *id020
-                    reason: *id021
-                    listening: *id022
-                    listeners: *id023
-                    phase: *id024
-                    executor: *id025
+                    key: *id002
+                    epoch: *id003
+                    createdAt: *id004
+                    ttl: *id005
+                    keyed: *id006
+                    keyTTL: *id007
+                    maxBypass: *id008
+                    waiting: *id009
+                    holdersTotal: *id010
+                    holders: *id011
+                    waiters: *id012
+                    namespaces: *id013
+                    holds: *id014
+                    pauses: *id015
+                    counters: *id016
+                    completedBy: *id017
+                    doneAt: *id018
+                    result: *id019
+                    failures: *id020
+                    failedAt: *id021
+                    failedBy: *id022
+                    reason: *id023
+                    listening: *id024
+                    listeners: *id025
+                    phase: *id026
+                    executor: *id027
               keysTotal:
                 type: integer
                 format: int64

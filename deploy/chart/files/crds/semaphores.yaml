@@ -424,7 +424,98 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              pauses: &id020
+              holds: &id020
+                description: The last 50 holds of the object and its keys, incomplete ones first.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    holder:
+                      description: The holder, which names the Job or barrier that ends the hold.
+                      type: string
+                    lock:
+                      description: The object with its key, such as mutex/staging.
+                      type: string
+                    state:
+                      description: The state.
+                      type: string
+                      enum:
+                      - waiting
+                      - active
+                      - finished
+                      - lost
+                      - superseded
+                    run:
+                      description: The run of its pods.
+                      type: string
+                    outcome:
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      type: string
+                    since:
+                      description: The time of its first request.
+                      type: string
+                      format: date-time
+                    grantedAt:
+                      description: The start of its last lease.
+                      type: string
+                      format: date-time
+                    endedAt:
+                      description: When it was last active; absent while it is.
+                      type: string
+                      format: date-time
+                    token:
+                      description: The token of its last lease, or 0.
+                      type: integer
+                      format: int64
+                    slots:
+                      description: The slots of that lease.
+                      type: array
+                      x-kubernetes-list-type: set
+                      items: *id001
+                    room:
+                      description: The permits that this lease has left to others.
+                      type: integer
+                      format: int64
+                    overtakenBy:
+                      description: The first holder since then that the lease would have excluded.
+                      type: string
+                    steps:
+                      description: Its first 100 steps, in the order in which they joined.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          job:
+                            description: The Job of its first attempt, if it has one.
+                            type: string
+                          name:
+                            description: 'The name that its attempts share: of a Job, arrival or pod.'
+                            type: string
+                    pods:
+                      description: Its pods.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          uid:
+                            description: The uid of the pod.
+                            type: string
+                          name:
+                            description: The name of the pod.
+                            type: string
+                          state:
+                            description: joined, left, or replacing while it waits for an earlier attempt to end.
+                            type: string
+                          index:
+                            description: Its completion index.
+                            type: string
+                          step:
+                            description: The name of its step.
+                            type: string
+                    unlisted:
+                      description: True if it has had pods that are not listed.
+                      type: boolean
+              pauses: &id021
                 description: The pauses of the object and of the key, the one that ends last first.
                 type: array
                 items:
@@ -447,24 +538,24 @@ spec:
                       description: The end time; absent if it lasts until a resume.
                       type: string
                       format: date-time
-              counters: &id021
+              counters: &id022
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              inUse: &id022
+              inUse: &id023
                 description: The number of permits held, or of those that started within the window.
                 type: integer
                 format: int64
-              phase: &id023
+              phase: &id024
                 type: string
                 enum:
                 - Ready
                 - Full
                 - Paused
                 description: Paused in a pause or without permits, Full when all are in use, else Ready.
-              available: &id024
+              available: &id025
                 type: integer
                 format: int64
                 description: The number of free permits.
@@ -492,11 +583,12 @@ spec:
                     holders: *id017
                     waiters: *id018
                     namespaces: *id019
-                    pauses: *id020
-                    counters: *id021
-                    inUse: *id022
-                    phase: *id023
-                    available: *id024
+                    holds: *id020
+                    pauses: *id021
+                    counters: *id022
+                    inUse: *id023
+                    phase: *id024
+                    available: *id025
               keysTotal:
                 type: integer
                 format: int64

@@ -7,16 +7,18 @@ soon as it can, whatever has become of the lease. So the permits are safe to giv
 from __future__ import annotations
 
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
 from typing import TYPE_CHECKING
 
 from konductor_core.controller.pods.stopping import stop_pod
 from konductor_core.errors import InvalidInput
+from konductor_core.flows import holds
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.durations import about
-from konductor_core.work.decisions import FailedStart, follow_start, held_by, stop_if_stuck
+from konductor_core.values.members import MEMBERS_LIMIT
+from konductor_core.work.decisions import FailedStart, follow_start, goes_with, has_never_run, held_by, stop_if_stuck
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,11 +38,14 @@ class StuckPods:
     def __init__(
         self, view: View, api: KubernetesClient, store: Store, notices: Notices, on_news: Callable[[str], None]
     ) -> None:
+        self._view = view
         self._api = api
         self._store = store
         self._notices = notices
         self._on_news = on_news
         self._stuck: defaultdict[str, dict[str, FailedStart]] = defaultdict(dict)
+        self._unstarted: defaultdict[str, deque[Pod]] = defaultdict(lambda: deque(maxlen=MEMBERS_LIMIT))
+        """Pods of holds that have ended without a start, until Redis knows that."""
         view.pods.listeners.append(self._pod_changed)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
@@ -49,14 +54,23 @@ class StuckPods:
             self._stuck[key.namespace][after.uid] = start
             if after.containers.stuck:
                 self._on_news(key.namespace)
+        elif known and after and after.uid == known.pod.uid and after.deleting and has_never_run(after):
+            self._unstarted[key.namespace].append(after)
+            self._on_news(key.namespace)
 
     @property
     def namespaces(self) -> list[str]:
         """The namespaces with such pods."""
-        return [namespace for namespace, pods in self._stuck.items() if pods]
+        return [namespace for namespace, pods in self._stuck.items() if pods or namespace in self._unstarted]
 
     async def check(self, namespace: str) -> list[Obstacle]:
         """Return why pods of a namespace cannot start, those with permits first. Delete those whose time is up."""
+        for pod in tuple(self._unstarted.get(namespace, ())):
+            locks = [ref for ref in pod.acquires if self._view.invites(ref.namespace, namespace)]
+            await self._store.run(holds.note_unstarted(locks, pod.hold, pod.uid))
+            self._unstarted[namespace].popleft()
+        if not self._unstarted[namespace]:
+            del self._unstarted[namespace]
         statuses: dict[ObjectRef, PermitStatus | None] = {}
         obstacles = []
         for pod in [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]:
@@ -87,5 +101,6 @@ class StuckPods:
                 f"holds {', '.join(status.ref.id for status in held)}, which others need, and has not started within "
                 f"{timeout} ({Annotation.START_TIMEOUT}), so it is being deleted: {pod.containers.reason}"
             )
-            await self._notices.tell(pod.key, pod.uid, stop.reason, message, identity="once")
-            await stop_pod(self._api, pod, stop)
+            for doomed in [start.pod for start in starts.values() if goes_with(pod, start.pod)]:
+                await self._notices.tell(doomed.key, doomed.uid, stop.reason, message, identity="once")
+                await stop_pod(self._api, doomed, stop)

@@ -1,0 +1,114 @@
+-- The pods and the steps in the record of a hold, each on a line. models/holds.py describes them.
+
+--@import member_lists: MEMBERS_LIMIT
+--@import membership: membership
+--@export hold_pods
+
+local STEPS_LISTED = 100
+local LEFT_LISTED = 20
+local LINES_PER_STEP = 20
+
+local hold_pods = {}
+
+local function lines_of(list)
+  local lines = {}
+  for line in string.gmatch(list or '', '[^\n]+') do
+    if #lines == 2 * MEMBERS_LIMIT then
+      break
+    end
+    lines[#lines + 1] = line
+  end
+  STEPS = STEPS - math.floor(#lines / LINES_PER_STEP)
+  return lines
+end
+
+-- Returns the pods of a hold, without the one that has the uid `except`.
+local function read(hold, except)
+  local pods = {}
+  for _, line in ipairs(lines_of(hold.pods)) do
+    local uid, name, state, index, step = string.match(line, '^(%S*) (%S*) (%S*) (%S*) (.*)')
+    if uid and uid ~= except then
+      pods[#pods + 1] = {uid = uid, name = name, state = state, index = index, step = step}
+    end
+  end
+  return pods
+end
+
+local function write(hold, pods)
+  local lines = {}
+  for i, pod in ipairs(pods) do
+    lines[i] = table.concat({pod.uid, pod.name, pod.state, pod.index, pod.step}, ' ')
+  end
+  hold.pods = lines[1] and table.concat(lines, '\n')
+end
+
+-- Notes which pods have left the lease, and drops the replacements once none asks any more.
+function hold_pods.update(hold)
+  local is_member, pods, left = hold.pods and hold.lease and membership.pods(hold.lease) or {}, {}, 0
+  for _, pod in ipairs(read(hold)) do
+    local is_listed = true
+    if pod.state == 'replacing' then
+      is_listed = (tonumber(hold.asked) or 0) + CLAIM_WINDOW > NOW
+    elseif is_member[pod.uid] then
+      pod.state = 'joined'
+    elseif left < LEFT_LISTED then
+      pod.state, left = 'left', left + 1
+    else
+      is_listed, hold.unlisted = false, '1'
+    end
+    pods[#pods + 1] = is_listed and pod or nil
+  end
+  write(hold, pods)
+end
+
+-- Lists the pod of a request, in the place that it has. Returns true if that is a change.
+function hold_pods.put(hold, ask, state)
+  local before, pods, at = hold.pods, read(hold), 1
+  while pods[at] and pods[at].uid ~= ask.uid do
+    at = at + 1
+  end
+  pods[at] = {uid = ask.uid, name = string.match(ask.pod, '^%S*'), state = state, index = ask.index, step = ask.step}
+  write(hold, pods)
+  return hold.pods ~= before
+end
+
+-- Takes a pod off the list. Returns true if it was the last that had joined.
+function hold_pods.strike(hold, uid)
+  local before, pods = hold.pods, read(hold, uid)
+  write(hold, pods)
+  for _, pod in ipairs(pods) do
+    if pod.state ~= 'replacing' then
+      return false
+    end
+  end
+  return hold.pods ~= before and not hold.unlisted
+end
+
+-- Returns the name of a pod that does the work of a request, if as many do as may at once.
+function hold_pods.predecessor(hold, ask)
+  local names = {}
+  for _, pod in ipairs(ask.step ~= '' and read(hold) or {}) do
+    if pod.state == 'joined' and pod.uid == ask.uid then
+      return nil
+    elseif pod.state == 'joined' and pod.step == ask.step and pod.index == ask.index then
+      names[#names + 1] = pod.name
+    end
+  end
+  return #names >= ask.parallelism and names[1] or nil
+end
+
+-- Returns the place of a step among those of a hold, or nil.
+function hold_pods.place_of(hold, step)
+  for place, line in ipairs(lines_of(hold.steps)) do
+    if string.match(line, '^%S* (.*)') == step then
+      return place
+    end
+  end
+  return nil
+end
+
+function hold_pods.add_step(hold, job, step)
+  if not hold_pods.place_of(hold, step) and #lines_of(hold.steps) < STEPS_LISTED then
+    hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step
+  end
+end
