@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.output.formats import message
 from konductor_core.errors import BarrierFailed, NotFound, Unavailable, WaitTimeout
@@ -14,47 +14,60 @@ from konductor_core.values.amounts import leased_object
 from konductor_core.values.clock import boottime
 from konductor_core.values.guests import holder_in
 from konductor_core.values.holds import HoldEnd, rerun_command
+from konductor_core.values.members import HOLD_ROLE, PodRole
 from konductor_core.values.process import owner
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Sequence
 
     from konductor_core.client import Konductor
     from konductor_core.models import BarrierStatus
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["goes_on", "leave_reservation"]
+__all__ = ["PodHold"]
 
 RETRY: Final = 1.0
 
 
-def goes_on(k: Konductor, holder: str, seconds: float | None) -> bool:
-    """Tell if the hold of a holder has not ended yet. Waits for a barrier that is missing, at most `seconds`.
+class PodHold(NamedTuple):
+    """The hold of this pod. `home` has its barrier, and `host` the objects with these `names`."""
 
-    Raises `BarrierFailed`, `WaitTimeout`, and `InvalidInput` for a barrier that might never end the hold.
-    """
-    end = HoldEnd.of(holder, k.namespace)
-    if end is None or end.uid:
-        return True
-    status = _await_barrier(k, end.ref, seconds)
-    if status.spec.keyed and not status.key:
-        return True
-    if status.phase == "Failed":
-        raise BarrierFailed(
-            f"{status.ref.id} has failed, and with it the hold of this run has ended: {status.reason}",
-            hint=f"start the hold again with {rerun_command(holder, k.namespace)}",
-        )
-    if status.phase == "Open":
-        message(f"{status.ref.id} is open already, so this pod acquires for itself")
-    return status.phase == "Waiting"
+    home: Konductor
+    host: Konductor
+    holder: str
+    names: Sequence[str]
 
+    @property
+    def member(self) -> Konductor:
+        """A client whose acquires join the hold."""
+        return self.host.as_pod(is_hold=True, role=PodRole.parse(os.environ.get(HOLD_ROLE)))
 
-def leave_reservation(host: Konductor, names: Iterable[str], holder: str, home: str) -> None:
-    """Give back what the controller has asked for in the name of this pod's hold, before the pod was scheduled."""
-    objects = tuple(ObjectKeys(host.namespace, *leased_object(name)) for name in names)
-    pod, holder = owner(os.environ), holder_in(host.namespace, home, holder)
-    request = parked.request_for(objects, (1,) * len(objects), holder, pod=pod.pod, uid=pod.uid)
-    host.driver.run(parked.cancel(request, "abandoned"))
+    def goes_on(self, seconds: float | None) -> bool:
+        """Tell if the hold has not ended yet. Waits for a barrier that is missing, at most `seconds`.
+
+        Raises `BarrierFailed`, `WaitTimeout`, and `InvalidInput` for a barrier that might never end the hold.
+        """
+        end = HoldEnd.of(self.holder, self.home.namespace)
+        if end is None or end.uid:
+            return True
+        status = _await_barrier(self.home, end.ref, seconds)
+        if status.spec.keyed and not status.key:
+            return True
+        if status.phase == "Failed":
+            raise BarrierFailed(
+                f"{status.ref.id} has failed, and with it the hold of this run has ended: {status.reason}",
+                hint=f"start the hold again with {rerun_command(self.holder, self.home.namespace)}",
+            )
+        if status.phase == "Open":
+            message(f"{status.ref.id} is open already, so this pod acquires for itself")
+        return status.phase == "Waiting"
+
+    def cancel_parked_request(self) -> None:
+        """Give back what the controller has asked for in the hold's name, before the pod was scheduled."""
+        objects = tuple(ObjectKeys(self.host.namespace, *leased_object(name)) for name in self.names)
+        pod, holder = owner(os.environ), holder_in(self.host.namespace, self.home.namespace, self.holder)
+        request = parked.request_for(objects, (1,) * len(objects), holder, pod=pod.pod, uid=pod.uid)
+        self.host.driver.run(parked.cancel(request, "abandoned"))
 
 
 def _await_barrier(k: Konductor, ref: ObjectRef, seconds: float | None) -> BarrierStatus:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
@@ -18,7 +18,7 @@ from konductor_core.values.amounts import leased_object, named
 from konductor_core.values.clock import boot_id
 from konductor_core.values.durations import about, to_ms, to_text
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
+from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.values.process import arrival_id, arrival_name, owner
 from konductor_sidecar import hand_over, holds
 from konductor_sidecar.volume import HELD, Volume, as_grant, boot_ms, file_name, root
@@ -175,15 +175,8 @@ def acquire_all(
                 return _acquire(client, volume, partial(client.acquire_all, *terms, holder=name, on_progress=progress))
 
             while True:
-                if is_hold and holds.goes_on(k, holder, deadline.left):
-                    leases = ask(host.as_pod(is_hold=True, role=PodRole.parse(os.environ.get(HOLD_ROLE))), holder)
-                    if not holds.goes_on(k, holder, _seconds_left(leases)) and not volume.read_grants():
-                        _release(leases)  # the hold has finished while this pod waited
-                        continue
-                elif is_hold:
-                    holds.leave_reservation(host, names, holder, k.namespace)
-                    # After a restart of this container, the keeper renews what the pod has under its earlier name.
-                    leases = ask(host, next((grant.holder for grant in volume.read_grants()), settings.holder))
+                if is_hold:
+                    leases = _join_hold(holds.PodHold(k, host, holder, names), ask, volume, deadline, settings.holder)
                 else:
                     leases = ask(host, holder)
                 if not _pass_on(volume, names, leases, hands_over=hands_over):
@@ -199,6 +192,23 @@ def acquire_all(
             _release(leases)
             raise
     _announce(names, leases)
+
+
+def _join_hold(
+    hold: holds.PodHold, ask: Callable[[Konductor, str], Sequence[Lease]], volume: Volume, deadline: Deadline, own: str
+) -> Sequence[Lease]:
+    """Acquire as a member of a hold, or under the pod's `own` name if the hold's barrier has opened."""
+    # After a restart of this container, the keeper renews what the pod has, so the pod keeps that name.
+    kept_as = next((grant.holder for grant in volume.read_grants()), "")
+    if hold.goes_on(deadline.left):
+        with ExitStack() as undo:
+            leases = ask(hold.member, hold.holder)
+            undo.callback(_release, leases)
+            if hold.goes_on(_seconds_left(leases)) or kept_as:
+                undo.pop_all()
+                return leases
+    hold.cancel_parked_request()
+    return ask(hold.host, kept_as or own)
 
 
 def _announce(names: Sequence[str], leases: Sequence[Lease]) -> None:

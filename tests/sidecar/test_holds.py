@@ -28,7 +28,7 @@ def test_the_lease_outlasts_the_pod_unless_the_barrier_is_open(pod, is_open):
         ("missing", 3, "barrier/tested does not exist"),
         ("endless", 64, "has no timeout"),
         ("failed", 6, "barrier/tested has failed"),
-        ("lost", 6, "has lost semaphore/load since its first pod acquired it"),
+        ("lost", 6, "semaphore/load was lost by the hold barrier/tested/r1"),
     ],
 )
 def test_a_pod_that_cannot_join_its_hold_says_why_and_holds_nothing(pod, state, code, error):

@@ -1,14 +1,18 @@
 """The app starts when `wait` and `acquire` return: only after its objects have opened, and with a live lease."""
 
+import os
+
 import pytest
 
 from konductor_core import BarrierFailed, Denied, InvalidInput, KonductorError, Unavailable, WaitTimeout, WouldBlock
+from konductor_core.flows.acquisition import parked
 from konductor_core.flows.maintenance import guests
 from konductor_core.flows.opening.barriers import withdraw
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.values.participants import Participant
+from konductor_core.values.process import owner
 from konductor_sidecar import hand_over, holds, init_containers
 from konductor_sidecar.init_containers import KEEPER_PATIENCE, Deadline
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
@@ -235,9 +239,9 @@ def test_a_lease_is_a_hold_until_the_barrier_has_opened(sandbox, keyed, is_open)
     if is_open:
         sandbox.k.barrier("a", key="r1" if keyed else None).arrive("x")
     sandbox.acquire(**HOLD)
-    assert sandbox.lease().hold != is_open
+    assert sandbox.lease().hold == (sandbox.lease().holder == HOLD["holder"]) != is_open
     name = "barrier/a/r1" if keyed else "barrier/a"
-    assert sandbox.said()[:-1] == [f"{name} is open already, so the leases end with the pods that have them"] * is_open
+    assert sandbox.said()[:-1] == [f"{name} is open already, so this pod acquires for itself"] * is_open
 
 
 @pytest.mark.parametrize("holder", ["job/load/1234abcd", "no-end"])
@@ -255,8 +259,41 @@ def test_no_app_starts_in_a_hold_whose_barrier_has_failed(sandbox, when):
     sandbox.once(lambda: (when == "before" or barrier.fail("by hand"), rival.release()))
     with pytest.raises(BarrierFailed, match="barrier/a has failed, and with it the hold of this run") as raised:
         sandbox.acquire(timeout=None, **HOLD)
-    assert (sandbox.volume.read_grants(), raised.value.hint) == ([], "koncli rerun starts a new hold")
+    assert (sandbox.volume.read_grants(), raised.value.hint) == (
+        [],
+        "start the hold again with koncli rerun barrier/a/r1 -n etl",
+    )
     assert not [user for lease in sandbox.k.semaphore("load").status().holders for user in lease.users if user.uid]
+
+
+def test_a_pod_whose_hold_finishes_during_its_wait_acquires_for_itself(sandbox):
+    sandbox.k.semaphore("load").define(2)
+    barrier, rival = sandbox.k.barrier("a"), sandbox.k.semaphore("load").acquire(2)
+    barrier.define(1, timeout="1h")
+    sandbox.once(lambda: (barrier.arrive("x"), rival.release()))
+    sandbox.acquire(timeout=None, **HOLD)
+    (grant,) = sandbox.volume.read_grants()
+    used = [lease.holder for lease in sandbox.k.semaphore("load").status().holders if lease.users]
+    assert used == [grant.holder] != [HOLD["holder"]]
+
+
+def test_a_pod_does_not_wait_for_what_the_controller_has_got_for_its_finished_hold(sandbox):
+    sandbox.k.barrier("a").define(1, timeout="1h")
+    sandbox.k.barrier("a").arrive("x")
+    keys, pod = ObjectKeys("etl", Kind.SEMAPHORE, "load"), owner(os.environ)
+    request = parked.request_for((keys,), (1,), HOLD["holder"], pod=pod.pod, uid=pod.uid, is_hold=True)
+    sandbox.k.driver.run(parked.ask(request))
+    assert sandbox.holders() == [HOLD["holder"]]
+    sandbox.acquire(**HOLD)
+    assert sandbox.lease().holder != HOLD["holder"]
+
+
+def test_a_restarted_container_keeps_its_lease_although_the_hold_has_finished(sandbox):
+    sandbox.k.barrier("a").define(1, timeout="1h")
+    sandbox.acquire(**HOLD)
+    sandbox.k.barrier("a").arrive("x")
+    sandbox.acquire(**HOLD)
+    assert sandbox.holders() == [HOLD["holder"]]
 
 
 def test_a_barrier_that_vanishes_during_the_wait_is_awaited_only_while_the_lease_lasts(sandbox):
