@@ -82,6 +82,8 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
     o:clients:<holder>                    zset    client, expiry and member on three lines, in the order of that text
     o:spare:<holder>                      hash    that of a pod at its last renewal, for the grace period; ends: the
                                                   expiry, prolonged: it has had such a period; TTL a day longer
+    o:hold:<holder>                       hash    the record of a hold: see `models/holds.py`; TTL as long as its run
+    o:holds                               zset    object or key, a newline and the holder -> its rank in the status
     o:queue                               zset    waiting holder -> priority and place in one number; in serving order
     o:ageing                              zset    waiting holder -> when it outranks every priority
     o:waiting                             hash    waiting holder, or one yet to confirm its grant -> its request
