@@ -124,6 +124,7 @@ local function revive(object, lost)
   for _, hold in ipairs(lost.lists.holds or {}) do
     if hold.lock and hold.holder and hold.state and may_go_on() then
       hold_records.restore(hold)
+      object.token = math.max(object.token, tonumber(hold.token) or 0)
     end
   end
   set(object, 'token', text(object.token))

@@ -7,6 +7,8 @@
 
 --@import finish: finish
 --@import grace: keep_spare
+--@import hold_pods: hold_pods
+--@import hold_records: hold_records
 --@import journal: announce
 --@import keys: USES
 --@import leases: moment_after, set_expiry
@@ -33,8 +35,12 @@ local function renew_alone(lease, member, ttl, moment)
   end
 end
 
--- True unless the lease is full, or the member is an acquire that has left it.
+-- True unless the lease is full, or the member is an acquire that has left it, or a pod that was replaced in its hold.
 local function may_join(lease, member)
+  if lease.hold and not membership.has_client(lease, member)
+    and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), string.match(member, '^%S*')) then
+    return false
+  end
   local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
   return not has_left and not membership.is_crowded(lease, member)
 end

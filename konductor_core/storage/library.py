@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_7c40414e3c"
+NAME: Final = "konductor_cf81685463"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

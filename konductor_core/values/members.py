@@ -94,5 +94,5 @@ class PodRole(NamedTuple):
     @property
     def options(self) -> dict[str, str | int]:
         """The options of an acquire that describe it."""
-        names = ("step", "job", "index", "parallelism", "run")
-        return {name: value for name, value in zip(names, self, strict=True) if value}
+        texts = {"step": self.step, "job": self.job, "index": self.job_index, "run": self.run}
+        return {"parallelism": self.parallelism, **{name: text for name, text in texts.items() if text}}

@@ -97,6 +97,16 @@ function hold_pods.predecessor(hold, ask)
   return #names >= ask.parallelism and names[1] or nil
 end
 
+-- True if a pod has left the lease, and another one does its work now.
+function hold_pods.is_replaced(hold, uid)
+  for _, pod in ipairs(read(hold)) do
+    if pod.uid == uid then
+      return hold_pods.predecessor(hold, {uid = uid, step = pod.step, index = pod.index, parallelism = 1}) ~= nil
+    end
+  end
+  return false
+end
+
 -- Returns the place of a step among those of a hold, or nil.
 function hold_pods.place_of(hold, step)
   for place, line in ipairs(lines_of(hold.steps)) do

@@ -14,8 +14,8 @@ pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FOURTH],
 
 OLD = """
 import sys, konductor_core
-mutex = konductor_core.Konductor(sys.argv[1], namespace="etl", holder="job").mutex("m")
-names = {"mutex": mutex}
+k = konductor_core.Konductor(sys.argv[1], namespace="etl", holder="job")
+names = {"k": k, "mutex": k.mutex("m")}
 for line in sys.stdin:
     print(eval(line, names), flush=True)
 """

@@ -79,6 +79,9 @@ class Reply:
     share: int = 0
     cap: int = 0
     winner: str = ""
+    overtaken_by: str = ""
+    predecessor: str = ""
+    own_hold: str = ""
     pause: str = ""
     slots: tuple[str, ...] = ()
 

@@ -5,7 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from konductor_core.errors import InvalidInput
-from konductor_core.values.members import JOB_STAMP
+from konductor_core.values.kube_objects import JOB_INDEX
+from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, PodRole
 from konductor_webhook.injection.environment import PodJob
 from konductor_webhook.injection.inject import inject
 from tests.webhook.pods import DEFAULTS, JOB, admitted, named, pod
@@ -91,3 +92,21 @@ async def test_a_job_is_told_the_rule_that_spares_it_the_retries_of_a_loser():
     job = {"metadata": {"name": "load"}, "spec": {"template": pod(MUTEX), "podFailurePolicy": {"rules": [rule]}}}
     async with webhook(api_with(mutex_m={"onConflict": "KeepNewest"})) as served:
         assert "warnings" not in await served.ask("/validate", review(job, kind=("batch", "Job")))
+
+
+@pytest.mark.parametrize(
+    "job,index,role",
+    [
+        (PodJob(1), None, PodRole("load", "load")),
+        (PodJob(5, parallelism=3), None, PodRole("load", "load", parallelism=3)),
+        (PodJob(5, parallelism=3), "2", PodRole("load", "load", "2")),
+        (None, None, PodRole("task$$1")),
+    ],
+)
+def test_the_acquire_container_gets_the_role_of_its_pod(job, index, role):
+    annotations = {**MUTEX, "hold-until": "barrier/b", "run": "v 1"}
+    sent = of_job(annotations) if job else pod({**annotations, "arrival-id": role.step})
+    sent["metadata"]["annotations"] |= {JOB_INDEX: index} if index else {}
+    variables = named(inject(sent, DEFAULTS, job=job or PodJob()).pod, "konductor-acquire")["env"]
+    (value,) = [variable["value"] for variable in variables if variable["name"] == HOLD_ROLE]
+    assert (PodRole.parse(value), "$" in value) == (role._replace(run="v 1"), False)

@@ -1,5 +1,5 @@
-#!lua name=konductor_7c40414e3c
-local LIBRARY = 'konductor_7c40414e3c'
+#!lua name=konductor_cf81685463
+local LIBRARY = 'konductor_cf81685463'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -2244,6 +2244,14 @@ end
 end
 return #names >= ask.parallelism and names[1] or nil
 end
+function hold_pods.is_replaced(hold, uid)
+for _, pod in ipairs(read(hold)) do
+if pod.uid == uid then
+return hold_pods.predecessor(hold, {uid = uid, step = pod.step, index = pod.index, parallelism = 1}) ~= nil
+end
+end
+return false
+end
 function hold_pods.place_of(hold, step)
 for place, line in ipairs(lines_of(hold.steps)) do
 if string.match(line, '^%S* (.*)') == step then
@@ -3771,6 +3779,8 @@ end
 do
 local finish = lib.finish.finish
 local keep_spare = lib.grace.keep_spare
+local hold_pods = lib.hold_pods.hold_pods
+local hold_records = lib.hold_records.hold_records
 local announce = lib.journal.announce
 local USES = lib.keys.USES
 local moment_after, set_expiry = lib.leases.moment_after, lib.leases.set_expiry
@@ -3795,6 +3805,10 @@ keep_spare(object, holder, moment)
 end
 end
 local function may_join(lease, member)
+if lease.hold and not membership.has_client(lease, member)
+and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), string.match(member, '^%S*')) then
+return false
+end
 local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
 return not has_left and not membership.is_crowded(lease, member)
 end
@@ -5433,6 +5447,7 @@ end
 for _, hold in ipairs(lost.lists.holds or {}) do
 if hold.lock and hold.holder and hold.state and may_go_on() then
 hold_records.restore(hold)
+object.token = math.max(object.token, tonumber(hold.token) or 0)
 end
 end
 set(object, 'token', text(object.token))

@@ -1,0 +1,50 @@
+"""A hold that pods of the first release with holds have begun goes on under the present one."""
+
+import pytest
+
+from konductor_core import Konductor, LeaseLost
+from konductor_core.flows import holds
+from konductor_core.values.members import PodRole
+from tests.releases.test_members import mutex, old, pytestmark
+
+__all__ = ["mutex", "old", "pytestmark"]
+
+RUN = "barrier/tested/v1"
+
+
+@pytest.fixture
+def k(server):
+    with Konductor(server.url, namespace="etl") as client:
+        yield client
+
+
+def old_pod(old):
+    token = old(f"(lease := k.as_pod(is_hold=True).mutex('m').lock(holder={RUN!r}, timeout=0)).token")
+    old("lease.release()")
+    return int(token)
+
+
+def new_pod(k):
+    with k.as_pod(is_hold=True, role=PodRole("test", run="v1")).mutex("m").lock(holder=RUN, timeout=0) as lease:
+        return lease.token
+
+
+def test_pods_of_both_releases_have_one_token_and_a_later_step_is_not_taken_for_the_first(old, mutex, k):
+    token, known = old_pod(old), {}
+    k.driver.run(holds.list_holds("etl", known))
+    k.driver.run(holds.renew(known[RUN]))
+    assert [(hold.holder, hold.state, hold.token) for hold in mutex.status().holds] == [(RUN, "active", token)]
+    assert new_pod(k) == old_pod(old) == token
+    k.driver.run(holds.renew(known[RUN]))
+    k.driver.run(holds.conclude(known[RUN], "Failed"))
+    old("mutex.lock(timeout=0).release()")
+    with pytest.raises(LeaseLost, match="mutex/m went to job"):
+        new_pod(k)
+
+
+def test_a_hold_that_was_lost_before_the_upgrade_stays_lost(old, mutex, k):
+    old_pod(old)
+    old(f"mutex.force_release({RUN!r})")
+    with pytest.raises(LeaseLost, match="mutex/m was lost"):
+        new_pod(k)
+    assert [hold.state for hold in mutex.status().holds] == ["lost"]
