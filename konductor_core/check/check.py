@@ -27,6 +27,7 @@ _CAUSES: Final = (
     locks.too_few_permits,
     locks.never_resumed,
     latches.too_few_arrivals,
+    holds.without_arrivals,
     latches.unopened,
     latches.cycles,
     locks.held_forever,
@@ -37,7 +38,14 @@ _CAUSES: Final = (
 )
 """The searches, simple causes first: their objects are left out of the later ones."""
 
-_DOUBTS: Final = (runs.unkeyed, runs.without_key, runs.opens_early, runs.different_runs)
+_DOUBTS: Final = (
+    runs.unkeyed,
+    runs.without_key,
+    runs.opens_early,
+    runs.different_runs,
+    holds.timeout_in_queue,
+    holds.behind_own_hold,
+)
 """The searches for slips in manifests that can work. They add warnings."""
 
 _SHORT: Final = MINUTE

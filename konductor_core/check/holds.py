@@ -1,23 +1,34 @@
-"""Holds until a barrier: the barrier must end them, and must not need others that wait for what they hold."""
+"""Checks `hold-until`. Its barrier needs a timeout and arrivals, and no part of a hold may wait for the held lock."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
+from konductor_core.check.commands import PROGRAM
 from konductor_core.check.findings import finding
+from konductor_core.check.reach import share
 from konductor_core.models import BarrierSpec
-from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.annotations import ARRIVES, Annotation
+from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator, Mapping
 
     from konductor_core.check.findings import Finding, Search
-    from konductor_core.check.pipeline import Pipeline
+    from konductor_core.check.pipeline import Pipeline, Workload
     from konductor_core.check.steps import Step
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["endless_holds", "held_across_waits", "members_of_holds", "orders_in_holds"]
+__all__ = [
+    "behind_own_hold",
+    "endless_holds",
+    "held_across_waits",
+    "members_of_holds",
+    "orders_in_holds",
+    "timeout_in_queue",
+    "without_arrivals",
+]
 
 
 def members_of_holds(pipeline: Pipeline) -> dict[ObjectRef, dict[int, tuple[int, Step]]]:
@@ -83,3 +94,67 @@ def orders_in_holds(search: Search) -> Iterator[tuple[int, Step, dict[ObjectRef,
             for at, (later, own) in members.items():
                 if at != first and without.done[at] < later:
                     yield at, own, dict(step.objects)
+
+
+def without_arrivals(search: Search) -> Iterator[Finding]:
+    """Find holds that only the timeout ends, because no workload arrives at their barrier."""
+    pipeline = search.pipeline
+    for barrier, members in _sound_holds(pipeline):
+        if pipeline.sources.get(barrier) or pipeline.names(barrier) or barrier in search.explained:
+            continue
+        workload = pipeline.workloads[next(iter(members))]
+        text = (
+            f"{workload.ref.id} holds until {barrier.id}, and none of these manifests arrives there, so only the "
+            f"timeout ends the hold: give its last step {ARRIVES[Kind.BARRIER]}: {barrier.name}"
+        )
+        yield finding(workload.part, (Annotation.HOLD_UNTIL,), text, certain=False)
+
+
+def timeout_in_queue(search: Search) -> None:
+    """Warn if the timeout of a hold's barrier can begin before the grant. A wait or an arrival creates a key."""
+    pipeline = search.pipeline
+    users: dict[ObjectRef, list[tuple[Workload, int]]] = defaultdict(list)
+    for workload in pipeline.workloads:
+        for number, step in enumerate(workload.steps):
+            if step.verb in {"wait", "arrive"}:
+                users[step.ref].append((workload, number))
+    for barrier, members in _sound_holds(pipeline):
+        effect = "so time in the lock's queue shortens the hold"
+        if not barrier.key:
+            remedy = f"set keyed: true, and give the pods a {Annotation.RUN}"
+            text = f"the timeout of {barrier.id} begins at its creation or reset, {effect}: {remedy}"
+            pipeline.warn(pipeline.parts[barrier], "timeout", [text])
+            continue
+        after_grant = search.unhindered.affected_by(members)
+        for workload, number in users[barrier]:
+            earlier = workload.steps[:number]
+            if any(step.until == barrier or (step.verb == "wait" and step.ref in after_grant) for step in earlier):
+                continue
+            remedy = "let it first wait for a step of the hold"
+            text = f"{workload.ref.id} can start the timeout of {barrier.id} before the grant, {effect}: {remedy}"
+            pipeline.warn(workload.part, workload.steps[number].word, [text])
+
+
+def behind_own_hold(search: Search) -> None:
+    """Warn of a command that asks for more permits than the hold of its pod leaves. It is another holder."""
+    pipeline = search.pipeline
+    for workload in pipeline.workloads:
+        held: Mapping[ObjectRef, int] = {}
+        for step in workload.steps:
+            for ref, permits in step.objects.items() if step.verb == "acquire" else ():
+                if ref in held and held[ref] + permits > share(pipeline, ref):
+                    text = (
+                        f"a command of {workload.ref.id} asks for {workload.name_of(ref)}, which its own hold has: "
+                        "leave that call out"
+                    )
+                    pipeline.warn(workload.part, PROGRAM, [text])
+            if step.is_hold:
+                held = step.objects
+
+
+def _sound_holds(pipeline: Pipeline) -> Iterator[tuple[ObjectRef, Collection[int]]]:
+    """Yield the barrier or key of each hold that `endless_holds` accepts, with the workloads of the hold."""
+    for named, members in members_of_holds(pipeline).items():
+        spec = pipeline.objects.get(named.parent)
+        if isinstance(spec, BarrierSpec) and not spec.flaw_for_holds(named.key):
+            yield named if spec.keyed else named.parent, members.keys()

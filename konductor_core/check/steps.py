@@ -47,6 +47,8 @@ class Step:
     """True for an acquire under a holder's name that several pods share, so that they hold one lease."""
     until: ObjectRef | None = None
     """The barrier until which the pods of a run hold what they acquire, with the run in place of a key."""
+    is_hold: bool = False
+    """True for the acquire of a hold, until a barrier or until its Job has ended."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -95,6 +97,7 @@ def annotated(wanted: Coordination, namespace: str) -> Steps:
                 ACQUIRES[wanted.acquires[0].kind],
                 timeout_ms=wanted.acquire_timeout_ms,
                 shared=bool(wanted.hold_until) or (wanted.holder is not None and not PLACEHOLDER.search(wanted.holder)),
+                is_hold=bool(wanted.hold_until),
                 until=end.ref if (end := HoldEnd.of(wanted.hold_until, namespace)) else None,
             )
         )
