@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
@@ -12,6 +12,7 @@ from koncli.arguments.usage import Command
 from koncli.output.formats import message
 from konductor_core.errors import Denied, InvalidInput, NotFound, quoted
 from konductor_core.values.durations import timeout_ms
+from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_name
 
@@ -19,26 +20,36 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from koncli.app import App
+    from koncli.rerun.jobs import PipelineJob
     from koncli.rerun.plan import Plan
     from koncli.rerun.preflight import Replacement
+    from koncli.rerun.state import ClusterState
+    from konductor_core.values.identity import ObjectRef
 
 
 @click.command(
     "rerun",
     cls=Command,
     example="koncli rerun --run 2026-12-14 --dry-run\nkoncli rerun job/extract-29954790\n"
+    "koncli rerun barrier/tested/v42 --from-start\n"
     "koncli rerun cronjob/extract --scheduled 2026-12-14T22:30:00Z",
 )
-@click.argument("subject", required=False, metavar="[job/NAME|cronjob/NAME]")
+@click.argument("subject", required=False, metavar="[job/NAME|cronjob/NAME|barrier/NAME/RUN]")
 @click.option(
     "--scheduled", metavar="TIME", help="With cronjob/NAME: the time to backfill, converted to the CronJob's zone."
 )
 @timeout_option("Timeout of the barriers that are reopened; by default their own.")
 @click.option("--all-indexes", is_flag=True, help="Also repeat the indexes of an Indexed Job that have succeeded.")
 @click.option(
+    "--from-start",
+    is_flag=True,
+    help="Also repeat complete Jobs: those named, those of their holds, and those in between.",
+)
+@click.option(
     "--force",
     is_flag=True,
-    help="Accept a time off the schedule or in the future, and ignore concurrencyPolicy: Forbid.",
+    help="Accept a time off the schedule or in the future, ignore concurrencyPolicy: Forbid, "
+    "and continue a run although another holder has had its lock.",
 )
 @click.option("--skip-pod-check", is_flag=True, help="Do not try the new Jobs' pods with a server-side dry run.")
 @click.option("--dry-run", is_flag=True, help="Check and print the plan, and change nothing.")
@@ -50,6 +61,7 @@ def rerun(
     timeout: str | None,
     *,
     all_indexes: bool,
+    from_start: bool,
     force: bool,
     skip_pod_check: bool,
     dry_run: bool,
@@ -59,58 +71,94 @@ def rerun(
     Name a Job, or a whole run with --run. Jobs that are complete or still run are left alone. A failed Job is deleted
     with its pods and their logs, and created again through kubectl, with your own rights. Other objects that it owns
     pass to the new Job. Nothing is deleted before the API server has accepted each step in a dry run.
+
+    barrier/NAME/RUN names a hold, which is started again even if its pods have no Jobs. A run does not continue after
+    another holder has had the lock of its hold: repeat it with --from-start.
     """
     from koncli.rerun import replace
     from koncli.rerun.api import KubernetesApi
+    from koncli.rerun.from_start import plan_from_start
+    from koncli.rerun.holds import restart_holds
     from koncli.rerun.plan import make_plan
     from koncli.rerun.preflight import Preflight
     from koncli.rerun.saved import SavedJobs
     from koncli.rerun.state import ClusterState
 
-    name, moment = _subject(app, subject, scheduled)
+    named = _subject(app, subject, scheduled)
     if timeout_ms(timeout) == 0:
         raise InvalidInput("--timeout 0 is too short: leave it out for the barriers' own")
     place = _context(app), app.settings.namespace, app.env
     api, saved, client = KubernetesApi(*place), SavedJobs(*place), app.client(whole=True)
-    state = ClusterState(api, saved.read(), client, "" if name else app.settings.run or "")
-    chosen = state.of_cron_job(name, moment, force=force) if moment else state.of_job(name) if name else state.of_run()
+    state = ClusterState(api, saved.read(), client, "" if subject else app.settings.run or "")
+    chosen = named.jobs(state, force=force, from_start=from_start)
     plan = make_plan(state, chosen, state.objects, all_indexes=all_indexes, force=force)
-    if name and not moment and name not in state.jobs:
-        plan.left[name] = "is gone, and its work has arrived" if not chosen else "is gone"
+    if from_start or any(state.saved[job.name].from_start for job in chosen if job.name in state.saved):
+        plan = plan_from_start(state, chosen, plan, force=force)
+    if named.name and not named.moment and named.name not in state.jobs:
+        plan.left.setdefault(named.name, "is gone" if chosen else "is gone, and its work has arrived")
     not_rerunnable = {job: why for job, why in state.not_rerunnable.items() if job in plan.left}
     plan.left |= not_rerunnable
     preflight = Preflight(api, state, dry_run=dry_run, try_pods=not skip_pod_check)
     steps = preflight.check(plan.start, list(plan.left))
-    _show(app, plan, steps, preflight.warnings, dry_run=dry_run)
-    has_work = plan.start or plan.reopen or any(step.dependents for step in steps)
+    restart_holds(state, plan, state.holds_of(plan.going_on), force=force)  # the kept indexes are settled now
+    _show(app, plan, steps, [*plan.warnings, *preflight.warnings], dry_run=dry_run)
+    has_work = plan.start or plan.reopen or plan.reset or plan.restart or any(step.dependents for step in steps)
     if dry_run:
         message("dry run: nothing was changed" if has_work else "nothing to do")
         return
     if has_work:
-        replace.delete_jobs(api, saved, steps, [job.name for job in chosen], state.now_ms)
+        replace.delete_jobs(api, saved, steps, [job.name for job in chosen], state.now_ms, from_start=plan.from_start)
         replace.reopen(client, plan, timeout)
     replace.create_jobs(api, saved, steps)
     for job in plan.done:
         saved.remove(job)
-    message(f"done: {len(plan.reopen)} reopened, {len(plan.start)} started" if has_work else "nothing to do")
-    if not_rerunnable and not name:
-        raise NotFound(_unrepaired(plan, list(not_rerunnable)))
+    message(_summary(plan) if has_work else "nothing to do")
+    if missing := dict.fromkeys([*plan.gone, *(() if named.name else not_rerunnable)]):
+        raise NotFound(_unrepaired(plan, list(missing)))
     if plan.postponed:
         raise Denied(_unrepaired(plan, plan.postponed), hint="or add --force to run them at once")
+
+
+class _Subject(NamedTuple):
+    """The name of a Job, that of a CronJob with a time, or the barrier of a hold. A run has none of them."""
+
+    name: str = ""
+    moment: datetime | None = None
+    barrier: ObjectRef | None = None
+
+    def jobs(self, state: ClusterState, *, force: bool, from_start: bool) -> list[PipelineJob]:
+        if self.barrier:
+            return state.of_hold(self.barrier)
+        if self.moment:
+            return state.of_cron_job(self.name, self.moment, force=force)
+        if from_start and self.name and self.name not in state.jobs and (barrier := state.barrier_of_step(self.name)):
+            return state.of_hold(barrier)
+        return state.of_job(self.name) if self.name else state.of_run()
+
+
+def _summary(plan: Plan) -> str:
+    reopened = {status.ref for status in plan.reopen} | {reset.status.ref for reset in plan.reset}
+    text = f"done: {len(reopened)} reopened, {len(plan.start)} started"
+    if holders := sorted({hold.barrier.id for hold, _ in plan.restart if hold.has_tasks}):
+        text += f"; the tasks of {' and '.join(holders)} that have no Job can now be started again"
+        text += ", from the first" if plan.from_start else ""
+    return text
 
 
 def _unrepaired(plan: Plan, jobs: Sequence[str]) -> str:
     return "the run is not repaired yet: " + "; ".join(f"job/{job} {plan.left[job]}" for job in jobs)
 
 
-def _subject(app: App, subject: str | None, scheduled: str | None) -> tuple[str, datetime | None]:
-    """Return the name of a Job, or that of a CronJob with a time; no name for a run."""
+def _subject(app: App, subject: str | None, scheduled: str | None) -> _Subject:
     kind, _, name = (subject or "").rpartition("/")
     kind = kind.lower().removesuffix(".batch").removesuffix("s")
     if app.flags.run if subject else not app.settings.run:
         raise InvalidInput("name either a run or a Job", hint="koncli rerun --run RUN, or koncli rerun job/NAME")
+    end = HoldEnd.of(subject or "", app.settings.namespace)
+    if end and not end.uid and end.ref.namespace == app.settings.namespace and scheduled is None:
+        return _Subject(barrier=end.ref)
     if kind not in {"", "job", "cronjob", "cj"}:
-        raise InvalidInput(f"{quoted(subject)} is no Job: write job/NAME or cronjob/NAME")
+        raise InvalidInput(f"{quoted(subject)} is no Job: write job/NAME, cronjob/NAME or barrier/NAME/RUN")
     if (kind in {"cronjob", "cj"}) != (scheduled is not None):
         raise InvalidInput("cronjob/NAME and --scheduled go together", hint="give both, or name a Job or a run")
     try:
@@ -119,7 +167,7 @@ def _subject(app: App, subject: str | None, scheduled: str | None) -> tuple[str,
         moment = None if scheduled is None else datetime.fromisoformat(scheduled)
     except ValueError:
         raise InvalidInput(f"--scheduled {quoted(scheduled)} is no time: write it like 2026-12-14T22:30:00Z") from None
-    return check_name(name) if subject else "", moment
+    return _Subject(check_name(name) if subject else "", moment)
 
 
 def _context(app: App) -> str:
@@ -137,9 +185,12 @@ def _context(app: App) -> str:
 
 
 def _show(app: App, plan: Plan, steps: Sequence[Replacement], warnings: Sequence[str], *, dry_run: bool) -> None:
-    rows = [("reset" if status.kind is Kind.GATE else "reopen", status.ref.id, "has failed") for status in plan.reopen]
+    rows = [("reset", reset.status.ref.id, reset.reason) for reset in plan.reset]
+    failed = [status for status in plan.reopen if all(status.ref != reset.status.ref for reset in plan.reset)]
+    rows += [("reset" if status.kind is Kind.GATE else "reopen", status.ref.id, "has failed") for status in failed]
+    rows += [("restart", restart.hold.barrier.id, restart.reason) for restart in plan.restart]
     rows += [("start", f"job/{start.job.name}", start.reason) for start in plan.start]
-    changed = [what for _, what, _ in rows]
+    changed = list(dict.fromkeys(what for _, what, _ in rows))
     for step in steps:
         rows += [("keep", dependent.id, f"passes to the new job/{step.job.name}") for dependent in step.dependents]
     rows += [("leave", f"job/{job}", why) for job, why in plan.left.items()]

@@ -6,11 +6,21 @@ from copy import deepcopy
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
+from konductor_core.check.commands import steps_of
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK
 from konductor_core.pods.coordination import Coordination
+from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
-from konductor_core.values.kube_objects import JOB_INDEX, KubeJob, KubeObject, KubePod, job_labels
+from konductor_core.values.kube_objects import (
+    JOB_INDEX,
+    KubeJob,
+    KubeObject,
+    KubePod,
+    command_of,
+    job_labels,
+    moment_ms,
+)
 from konductor_core.work.attempts import called
 from konductor_core.work.jobs import pod_of, ranges_of, ranges_text
 from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
@@ -30,7 +40,8 @@ class PipelineJob(KubeJob):
     A Job that an interrupted rerun has deleted has `deleted_ms`. One that was deleted after it had failed is known by
     its `failure`. `work` is the name that all attempts share, by default as the webhook has noted it in the Job's
     `pods`. The objects in `waits` and `arrives` lack the `run` as their key. `mutexes` are those of its namespace that
-    the annotations of all its pods acquire.
+    the annotations of all its pods acquire. `hold` is the barrier until which they hold their `locks`, with the run in
+    place of a key.
     """
 
     def __init__(
@@ -57,6 +68,7 @@ class PipelineJob(KubeJob):
         self.annotated_waits: set[ObjectRef] = set()
         self.waits: set[ObjectRef] = set()
         self._arrival_ids: list[dict[ObjectRef, str]] = []
+        self.locks: set[ObjectRef] = set()
         mutexes = []
         for index in self.indexes if differs_by_index and self.indexes else [0]:
             pod = pod_of(self, cron_job, index)
@@ -65,7 +77,10 @@ class PipelineJob(KubeJob):
             self.run, self.arrive_on = asked.run, asked.arrive_on if asked.arrives else "command"
             self.annotated_waits |= {wait.ref(self.namespace) for wait in asked.waits}
             self.waits |= self.annotated_waits | {step.ref for step in steps if step.verb == "wait"}
-            acquired = (each.ref(self.namespace) for each in asked.acquires)
+            acquired = {each.ref(self.namespace) for each in asked.acquires}
+            self.locks |= acquired
+            end = HoldEnd.of(asked.hold_until, self.namespace)
+            self.hold = end.ref if end else None
             mutexes.append({ref for ref in acquired if (ref.kind, ref.namespace) == (Kind.MUTEX, self.namespace)})
             self._arrival_ids.append(
                 {step.ref: step.arrival or asked.arrival_id for step in steps if step.verb == "arrive"}
@@ -93,6 +108,18 @@ class PipelineJob(KubeJob):
     def exists(self) -> bool:
         """True if the cluster has the Job."""
         return bool(self.uid) and self.deleted_ms is None
+
+    @property
+    def first_created_ms(self) -> int:
+        """The creation of the Job, or of the first one that reruns have replaced by it."""
+        return moment_ms(self.annotations.get(FIRST_CREATED)) or self.created_ms
+
+    @property
+    def adds(self) -> set[ObjectRef]:
+        """The wait groups to which its commands add members."""
+        containers = (*self.template.init_containers, *self.template.app_containers)
+        steps = (step for container in containers for step in steps_of(command_of(container), self.namespace))
+        return {step.ref for step in steps if step.verb == "open" and step.ref.kind == Kind.WAITGROUP}
 
     @property
     def completions(self) -> int:

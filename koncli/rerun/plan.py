@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from koncli.rerun.arrivals import JobArrivals
 from koncli.rerun.victims import failed_in_wait, was_superseded
@@ -17,6 +17,7 @@ from konductor_core.work.schedules import SCHEDULED
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
+    from koncli.rerun.holds import Restart
     from koncli.rerun.jobs import PipelineJob
     from koncli.rerun.victims import History
     from konductor_core.models import Status
@@ -61,10 +62,24 @@ class Start:
     def reason(self) -> str:
         """Why the Job is started, and which indexes it keeps."""
         job = self.job
+        if job.outcome == "Complete":
+            return "is complete, and is repeated"
         failed = "has failed in its wait" if self.is_victim else "has failed"
         why = f"{failed}: {job.reason}" if job.uid else f"for {job.annotations[SCHEDULED]}"
         detail = f"keeps indexes {ranges_text(self.kept_indexes)}" if self.kept_indexes else self.note
         return f"{why}; {detail}" if detail else why
+
+
+class Reset(NamedTuple):
+    """An object that must wait for repeated work. A wait group gets back the `members` that no repeated Job adds."""
+
+    status: Status
+    members: int = 0
+
+    @property
+    def reason(self) -> str:
+        """Why the object is reset."""
+        return "must wait again" + (f", with a count of {self.members}" if self.members else "")
 
 
 @dataclass(slots=True)
@@ -73,7 +88,9 @@ class Plan:
 
     Of the Jobs that are left, the `postponed` can start once another Job has ended, and the `done` are deleted Jobs
     that need no successor. `at_risk` are objects with `onFailure: Fail` that have not failed yet: the controller may
-    be about to report a failed Job.
+    be about to report a failed Job. `going_on` are the Jobs of the repair that start, or have not ended.
+
+    A plan `from_start` also has objects to `reset`, and names the Jobs that it needs but that are `gone`.
     """
 
     reopen: list[Status] = field(default_factory=list)
@@ -82,16 +99,29 @@ class Plan:
     postponed: list[str] = field(default_factory=list)
     done: list[str] = field(default_factory=list)
     at_risk: list[Status] = field(default_factory=list)
+    going_on: list[PipelineJob] = field(default_factory=list)
+    restart: list[Restart] = field(default_factory=list)
+    from_start: bool = False
+    reset: list[Reset] = field(default_factory=list)
+    gone: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
 
 def make_plan(
-    namespace: Namespace, chosen: Sequence[PipelineJob], objects: Iterable[Status], *, all_indexes: bool, force: bool
+    namespace: Namespace,
+    chosen: Sequence[PipelineJob],
+    objects: Iterable[Status],
+    *,
+    all_indexes: bool,
+    force: bool,
+    from_start: bool = False,
 ) -> Plan:
     """Return the repair of these Jobs and objects, and of all that has failed because of them.
 
+    With `from_start`, the chosen Jobs start even if their work is done.
     Raises `Denied` if a CronJob forbids it, unless `force` is given.
     """
-    plan = Plan()
+    plan = Plan(from_start=from_start)
     futile, closed = _behind_superseded(namespace, chosen)
     jobs, statuses = _with_victims(namespace, [job for job in chosen if job.name not in futile])
     plan.left = {name: why for name, why in futile.items() if name not in jobs}
@@ -103,14 +133,19 @@ def make_plan(
     statuses |= {status.ref: status for status in objects if status.ref not in closed}
     for job in jobs.values():
         arrivals = JobArrivals(job, _read_all(namespace, job.arrives, job.run))
-        if why := _why_not(namespace, job, arrivals):
+        is_chosen = any(job is named for named in chosen)
+        why = "" if from_start and is_chosen and not job.is_active else _why_not(namespace, job, arrivals)
+        if why:
             plan.left[job.name] = why
             plan.done += [] if job.exists else [job.name]
         else:
             kept_indexes = set() if all_indexes else arrivals.indexes_to_keep()
-            plan.start.append(Start(job, kept_indexes, is_victim=all(job is not named for named in chosen)))
+            plan.start.append(Start(job, kept_indexes, is_victim=not is_chosen))
         if not why or job.is_active:
             statuses |= {status.ref: status for status in _read_all(namespace, job.waits, job.run).values()}
+            plan.going_on.append(job)
+            if job.hold and (barrier := namespace.read(job.hold.parent, job.hold.key)):
+                statuses[barrier.ref] = barrier
     if not force:
         _respect_forbid(namespace, plan)
     _note_failures(plan, statuses.values(), jobs)
@@ -170,7 +205,7 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
         return f"has failed, and belongs to {job.manager}: run that again"
     if was_superseded(job, lambda ref: namespace.read(ref, "")):
         return _SUPERSEDED
-    last = max([job, *attempts(namespace.jobs.values(), job)], key=_rank)
+    last = last_attempt(namespace.jobs.values(), job)
     if last is not job:
         return f"was repeated by job/{last.name}"
     if arrivals.is_done():
@@ -181,6 +216,11 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
 def attempts(jobs: Iterable[PipelineJob], job: PipelineJob) -> list[PipelineJob]:
     """Return those of the Jobs that do the same work as this one, in the same run."""
     return [other for other in jobs if (other.work, other.run) == (job.work, job.run)]
+
+
+def last_attempt(jobs: Iterable[PipelineJob], job: PipelineJob) -> PipelineJob:
+    """Return the Job that stands for the work of this one now."""
+    return max([job, *attempts(jobs, job)], key=_rank)
 
 
 def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
@@ -194,7 +234,7 @@ def _note_failures(plan: Plan, statuses: Iterable[Status], jobs: Mapping[str, Pi
         for failure in (failure for failure in failures(status) if failure.job):
             if (job := jobs.get(failure.job)) is None:
                 plan.left.setdefault(failure.job, "has failed too, and needs a rerun of its own")
-            elif job.outcome == "Complete":
+            elif job.outcome == "Complete" and job.name in plan.left:
                 again = "delete it and repeat this command" if job.cron_job else "create it anew from its manifest"
                 plan.left[job.name] = f"is complete without its arrival at {status.ref.id}: to run it again, {again}"
 

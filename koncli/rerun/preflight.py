@@ -80,12 +80,8 @@ class Preflight:
             for dependent in replacement.dependents if may_replace else ():
                 self._check_dependent(job, dependent)
             replacements.append(replacement)
-        successors = [state.jobs[name] for name in left if self._has_successor(name)]
+        successors = [state.jobs[name] for name in left if state.is_replaced(name)]
         return replacements + [Replacement(job, dependents=self._saved_dependents(job.name)) for job in successors]
-
-    def _has_successor(self, name: str) -> bool:
-        saved, job = self._state.saved.get(name), self._state.jobs.get(name)
-        return bool(saved and job and job.uid != saved.body["metadata"]["uid"])
 
     def _saved_dependents(self, name: str) -> list[Dependent]:
         return list(self._state.saved[name].dependents) if name in self._state.saved else []

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 
 from koncli.rerun.ownership import with_job, without_owners
 from koncli.rerun.saved import SavedJob
+from koncli.rerun.state import keys_of
+from konductor_core.flows.holds import start_again
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -24,7 +26,13 @@ if TYPE_CHECKING:
 
 
 def delete_jobs(
-    api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacement], chosen: Sequence[str], now_ms: int
+    api: KubernetesApi,
+    saved: SavedJobs,
+    steps: Sequence[Replacement],
+    chosen: Sequence[str],
+    now_ms: int,
+    *,
+    from_start: bool,
 ) -> None:
     """Save the failed Jobs, free their dependents, and delete the Jobs and their pods.
 
@@ -33,7 +41,7 @@ def delete_jobs(
     failed = [step for step in steps if step.manifest and step.job.exists]
     repair = sorted({*chosen, *(step.job.name for step in steps)})
     for step in failed:
-        saved.write(SavedJob(dict(step.job.body), step.dependents, repair, step.job.work, now_ms))
+        saved.write(SavedJob(dict(step.job.body), step.dependents, repair, step.job.work, now_ms, from_start))
     for step in failed:
         uids = {step.job.uid, *(pod.uid for pod in step.pods)}
         for dependent in step.dependents:  # the garbage collector may not know a new kind or object yet
@@ -46,15 +54,30 @@ def delete_jobs(
 
 
 def reopen(client: Konductor, plan: Plan, timeout: str | None) -> None:
-    """Reopen the objects. Call it when no failed Job can fail them again, and before a new Job waits for them."""
-    for status in (*plan.at_risk, *plan.reopen):
-        name, key = status.name, status.key or None
-        if status.kind is Kind.BARRIER:
-            client.barrier(name, key=key).reopen(timeout)
-        elif status.kind is Kind.WAITGROUP:
-            client.waitgroup(name, key=key).reopen()
+    """Let the objects wait again, and the holds start again.
+
+    Call it when no failed Job can fail the objects again, and before a new Job waits for them.
+    """
+    resets = {reset.status.ref: reset for reset in plan.reset}
+    refs = dict.fromkeys([*resets, *(status.ref for status in (*plan.at_risk, *plan.reopen))])
+    for ref in sorted(refs, key=lambda ref: ref.kind == Kind.GATE):  # gates depend on the others
+        name, key, reset = ref.name, ref.key or None, resets.get(ref)
+        if ref.kind == Kind.BARRIER:
+            barrier = client.barrier(name, key=key)
+            if reset:
+                barrier.reset()
+            barrier.reopen(timeout)
+        elif ref.kind == Kind.WAITGROUP:
+            group = client.waitgroup(name, key=key)
+            if reset:
+                group.reset()
+            if reset and reset.members:
+                group.add(count=reset.members)
+            group.reopen()
         else:
             client.gate(name, key=key).reset()
+    for hold, anew in plan.restart:
+        client.driver.run(start_again(keys_of(hold.lock), hold.record.holder, anew=anew))
 
 
 def create_jobs(api: KubernetesApi, saved: SavedJobs, steps: Sequence[Replacement]) -> None:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 class SavedJob:
     """A failed Job that is being replaced. `repair` names all Jobs of its rerun, which began at `at_ms`.
 
-    `work` is what its pods said that it does.
+    `work` is what its pods said that it does. `from_start` is the option of its rerun.
     """
 
     body: Json
@@ -34,6 +34,7 @@ class SavedJob:
     repair: Sequence[str] = ()
     work: str = ""
     at_ms: int = 0
+    from_start: bool = False
 
 
 class SavedJobs:
@@ -54,7 +55,12 @@ class SavedJobs:
                     dependents = [Dependent(*row) for row in more.get("dependents", ())]
                     at_ms = more.get("atMs") or int(file.stat().st_mtime * 1000)
                     saved[body["metadata"]["name"]] = SavedJob(
-                        body, dependents, more.get("repair", ()), more.get("work", ""), at_ms
+                        body,
+                        dependents,
+                        more.get("repair", ()),
+                        more.get("work", ""),
+                        at_ms,
+                        more.get("fromStart", False),
                     )
             except (OSError, ValueError, LookupError, TypeError, AttributeError) as error:
                 message = f"{file} should have the Job of an interrupted rerun, but cannot be read: {error}"
@@ -64,7 +70,13 @@ class SavedJobs:
     def write(self, job: SavedJob) -> None:
         """Save a Job so that it outlasts a crash of the machine. Raises `KonductorError`."""
         name = job.body["metadata"]["name"]
-        more = {"dependents": job.dependents, "repair": job.repair, "work": job.work, "atMs": job.at_ms}
+        more = {
+            "dependents": job.dependents,
+            "repair": job.repair,
+            "work": job.work,
+            "atMs": job.at_ms,
+            "fromStart": job.from_start,
+        }
         draft = self._folder / f"{name}.{os.getpid()}"
         try:
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)

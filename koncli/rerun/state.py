@@ -9,23 +9,27 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
 from koncli.rerun.cron import check_scheduled
+from koncli.rerun.holds import RunHold
 from koncli.rerun.jobs import PipelineJob, time_of
 from koncli.rerun.plan import attempts
 from koncli.rerun.victims import History
-from konductor_core.errors import InvalidInput, NotFound, did_you_mean, quoted
+from konductor_core.errors import InvalidInput, NotFound, NotShared, did_you_mean, quoted
 from konductor_core.explain.live.graph import failures
+from konductor_core.flows.holds import read_hold
 from konductor_core.flows.protocol.objects import events
-from konductor_core.flows.reading.scenes import LATEST_READ, read_scene
+from konductor_core.flows.reading.scenes import LATEST_READ, read_hosts, read_scene
 from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_keys, read_waitgroup
-from konductor_core.models import GateStatus
+from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.storage.keys import ObjectKeys
-from konductor_core.values.identity import Kind
+from konductor_core.values.guests import holder_in
+from konductor_core.values.holds import HoldEnd
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_core.values.names import check_key, check_name
 from konductor_core.work.schedules import cron_job_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
+    from collections.abc import Collection, Iterable, Iterator, Mapping
 
     from koncli.rerun.api import KubernetesApi
     from koncli.rerun.jobs import Json
@@ -33,7 +37,6 @@ if TYPE_CHECKING:
     from konductor_core.client import Konductor
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.models import Failure, Status
-    from konductor_core.values.identity import ObjectRef
 
 ARRIVALS_READ: Final = 20_000
 """The most arrivals that Redis lists of one object."""
@@ -41,7 +44,7 @@ EVENTS_READ: Final = 1_000
 
 
 class ClusterState:
-    """One namespace. `jobs` are by name, and `objects` are the keys of the `run`, if one is given.
+    """One namespace. `jobs` are by name, and `objects` are the keys of the `run`, if one is given, or a named barrier.
 
     `not_rerunnable` says of failed Jobs why they cannot be started again. `bodies` are the Jobs that exist.
     """
@@ -49,6 +52,8 @@ class ClusterState:
     def __init__(self, api: KubernetesApi, saved: Mapping[str, SavedJob], client: Konductor, run: str) -> None:
         self._client = client
         self._run = run
+        self._named_holds: list[RunHold] = []
+        self.namespace = client.namespace
         self._cron_jobs = api.cron_jobs()
         scene = client.driver.run(read_scene(client.namespace))
         self._listed = scene.statuses
@@ -59,7 +64,7 @@ class ClusterState:
         self._keyed = [
             status.ref for status in self._listed if status.kind.opens and status.spec.keyed and not status.key
         ]
-        self.objects = [status for ref in self._keyed if run and (status := self.read(ref, run))]
+        self.objects = self.latches_of(run) if run else []
         self.saved = saved
         self.bodies = api.jobs()
         self.jobs: dict[str, PipelineJob] = {}
@@ -82,7 +87,7 @@ class ClusterState:
         """Return the past of a closed object."""
         ref = status.ref
         if ref not in self._histories:
-            past = self._client.driver.run(events(_keys(ref), EVENTS_READ, None))
+            past = self._client.driver.run(events(keys_of(ref), EVENTS_READ, None))
             self._histories[ref] = History.of(status, self.read(ref.parent, "") or status, past)
         return self._histories[ref]
 
@@ -91,10 +96,52 @@ class ClusterState:
         jobs = map(KubeJob, self.bodies.values())
         return [job.name for job in jobs if cron_job_of(job.metadata) == cron_job and not job.outcome]
 
+    def latches_of(self, run: str) -> list[Status]:
+        """Return the keys of a run; without a run, the latches that have no keys."""
+        if run:
+            return [status for ref in self._keyed if (status := self.read(ref, run))]
+        return [status for status in self._listed if status.kind.opens and not (status.spec.keyed or status.key)]
+
+    def is_replaced(self, name: str) -> bool:
+        """Tell if an interrupted rerun has created the successor of a Job."""
+        saved, job = self.saved.get(name), self.jobs.get(name)
+        return bool(saved and job and job.uid != saved.body["metadata"]["uid"])
+
+    def holds_of(self, jobs: Iterable[PipelineJob]) -> list[RunHold]:
+        """Return the holds of these Jobs and those that `of_run` or `of_hold` has found, at each of their locks."""
+        barriers = {job.hold for job in jobs} | {hold.barrier for hold in self._named_holds}
+        places = {(hold.barrier, hold.lock) for hold in self._named_holds}
+        for job in self.jobs.values():
+            if job.hold and job.hold in barriers:
+                places |= {(job.hold, lock) for lock in job.locks}
+        return self._read_holds(places)
+
+    def barrier_of_step(self, job: str) -> ObjectRef | None:
+        """Return the barrier of a hold that a Job has joined, even if the Job is gone."""
+        for hold in self._listed_holds():
+            if any(step.job == job for step in hold.record.steps):
+                return hold.barrier
+        return None
+
+    def of_hold(self, barrier: ObjectRef) -> list[PipelineJob]:
+        """Return the Jobs that hold until a barrier. Raises `NotFound` if nothing is known of that hold."""
+        listed = list(self._listed_holds())
+        # A status lists only its newest records, so each lock that has any is asked.
+        self._named_holds = self._read_holds({(barrier, hold.lock) for hold in listed})
+        jobs = [job for job in self.jobs.values() if job.hold == barrier]
+        status = self.read(barrier.parent, barrier.key)
+        if status and (status.key or not status.spec.keyed):
+            self.objects = [] if any(hold.is_superseded(self) for hold in self._named_holds) else [status]
+        elif not jobs and not self._named_holds:
+            raise self._unknown("hold", barrier.id, {hold.barrier.id for hold in listed})
+        return self._with_interrupted(jobs)
+
     def of_run(self) -> list[PipelineJob]:
         """Return the Jobs of the run. Raises `NotFound` if nothing belongs to it."""
         jobs = [job for job in self.jobs.values() if self._run in _runs_of(job)]
-        if not jobs and not self.objects:
+        holds = self._listed_holds()
+        self._named_holds = [hold for hold in holds if self._run == (hold.record.run or hold.barrier.key)]
+        if not jobs and not self.objects and not self._named_holds:
             raise self._unknown("run", self._run, {job.run for job in self.jobs.values()} - {""})
         return self._with_interrupted(jobs)
 
@@ -120,6 +167,25 @@ class ClusterState:
         if not jobs and not force:
             check_scheduled(self._cron_jobs[name], moment, datetime.fromtimestamp(self.now_ms / 1000, UTC))
         return self._with_interrupted(jobs or [job])
+
+    def _listed_holds(self) -> Iterator[RunHold]:
+        """Yield the holds until a barrier of this namespace that its locks list, and those of its hosts."""
+        hosts = self._client.driver.run(read_hosts(self.namespace))
+        for status in (*self._listed, *(status for host in hosts for status in host.statuses)):
+            for record in status.holds if isinstance(status, PermitStatus) else ():
+                end = HoldEnd.of(record.holder, status.namespace)
+                if end and not end.uid and end.ref.namespace == self.namespace:
+                    yield RunHold(end.ref, ObjectRef.parse(record.lock, status.namespace), record)
+
+    def _read_holds(self, places: Iterable[tuple[ObjectRef, ObjectRef]]) -> list[RunHold]:
+        """Return the records that exist for these pairs of a barrier and a lock."""
+        holds = []
+        for barrier, lock in sorted(places):
+            holder = holder_in(lock.namespace, self.namespace, barrier.id)
+            with suppress(NotFound, InvalidInput, NotShared):  # the new pods report a lock that they cannot use
+                if record := self._client.driver.run(read_hold(keys_of(lock), holder)):
+                    holds.append(RunHold(barrier, lock, record))
+        return holds
 
     def _with_interrupted(self, jobs: list[PipelineJob], *more_names: str) -> list[PipelineJob]:
         """Add the Jobs that an interrupted rerun of these was to replace. It has destroyed the proof of their waits."""
@@ -161,7 +227,7 @@ class ClusterState:
         for ref in self._keyed:
             if ref.kind in {Kind.BARRIER, Kind.WAITGROUP}:
                 with suppress(NotFound):
-                    yield from self._client.driver.run(read_keys(_keys(ref), 0, LATEST_READ, items=500)).statuses
+                    yield from self._client.driver.run(read_keys(keys_of(ref), 0, LATEST_READ, items=500)).statuses
 
     def _unknown(self, what: str, name: str, known: Collection[str]) -> NotFound:
         namespace, guess = self._client.namespace, did_you_mean(name, known)
@@ -174,12 +240,13 @@ def _runs_of(job: PipelineJob) -> set[str]:
     return {job.run} if job.run else {ref.key for ref in job.waits | job.arrives}
 
 
-def _keys(ref: ObjectRef) -> ObjectKeys:
+def keys_of(ref: ObjectRef) -> ObjectKeys:
+    """Return the Redis keys of an object. Raises `InvalidInput`."""
     return ObjectKeys(ref.namespace, Kind(ref.kind), check_name(ref.name), ref.key and check_key(ref.key))
 
 
 def _read_with_arrivals(ref: ObjectRef) -> Flow[Status]:
-    keys = _keys(ref)
+    keys = keys_of(ref)
     if keys.kind is Kind.BARRIER:
         return read_barrier(keys, ARRIVALS_READ)
     return read_waitgroup(keys, ARRIVALS_READ) if keys.kind is Kind.WAITGROUP else READERS[keys.kind](keys)

@@ -8,7 +8,7 @@ from konductor_core.errors import Denied, InvalidInput, KonductorError, NotFound
 from konductor_core.pods.annotations import COORDINATED_LABEL, DONE_INDEXES
 from konductor_core.work.schedules import SCHEDULED
 from tests.cli.rerun import given
-from tests.cli.rerun.cluster import Cluster, forbidden
+from tests.cli.rerun.cluster import forbidden
 from tests.support.failed_jobs import failed, report
 
 
@@ -17,11 +17,8 @@ def spec_of(run="monday", **annotations):
 
 
 @pytest.fixture
-def cluster(cli, tmp_path, monkeypatch):
-    env = {"KONDUCTOR_REDIS_URL": cli.k.settings.redis_url, "KONDUCTOR_NAMESPACE": "etl", "HOME": str(tmp_path)}
-    made = Cluster(cli.k, {**env, "KUBERNETES_SERVICE_HOST": "127.0.0.1"})
-    monkeypatch.setattr("koncli.rerun.api.output_of", made.kubectl)
-    monkeypatch.setattr("koncli.rerun.api.PAUSE", 0)
+def cluster(cli, empty_cluster):
+    made = empty_cluster
     for name in ("a", "b"):
         cli.k.barrier(name).define(3, keyed=True)
         cli.k.barrier(name, key="monday").arrive("extract/0")

@@ -1,0 +1,225 @@
+"""Plan `--from-start`: repeat the chosen Jobs, the other Jobs of their holds, and all that lies between them. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final
+
+from koncli.rerun.arrivals import arrivals_of, is_of_job
+from koncli.rerun.plan import Reset, last_attempt, make_plan
+from koncli.rerun.victims import was_superseded
+from konductor_core.errors import Denied
+from konductor_core.explain.live.sentences import named
+from konductor_core.gates.evaluate import references
+from konductor_core.models import GateStatus, WaitGroupStatus
+from konductor_core.values.identity import Kind, ObjectRef
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping, Sequence
+
+    from koncli.rerun.holds import RunHold
+    from koncli.rerun.jobs import PipelineJob
+    from koncli.rerun.plan import Plan
+    from koncli.rerun.state import ClusterState
+    from konductor_core.models import Arrival, Member, Status
+    from konductor_core.models.holds import HoldStep
+
+_LATCHES: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.GATE})
+
+
+def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: Plan, *, force: bool) -> Plan:
+    """Return the plan that also repeats complete Jobs; the `usual` one for superseded work.
+
+    Raises `Denied` if the Jobs would not run in their order.
+    """
+    if any(state.is_replaced(job.name) and state.saved[job.name].from_start for job in chosen):
+        # An interrupted rerun has reset the objects, and has begun to create the Jobs.
+        return make_plan(state, chosen, (), all_indexes=True, force=force)
+    seeds = [*chosen, *(start.job for start in usual.start)]
+    shared = {(job.hold, job.run) for job in seeds if job.hold}
+    seeds += [job for job in state.jobs.values() if (job.hold, job.run) in shared]
+    holds = state.holds_of(seeds)
+    seeds = [job for job in seeds if not _is_of_earlier_epoch(state, job, holds)]
+    losers = [f"job/{job.name}" for job in seeds if was_superseded(job, lambda ref: state.read(ref, ""))]
+    losers += [hold.barrier.id for hold in holds if hold.record.state == "superseded"]
+    if losers and not usual.start:
+        return usual
+    if losers:
+        raise Denied(
+            f"{losers[0]} is superseded, as the onConflict of its mutex asks, so the run cannot be repeated",
+            hint="nothing was changed; start a new run",
+        )
+    graph = _Graph(state, seeds, holds)
+    jobs, latches = graph.repeated()
+    for job in jobs:
+        _check_repeatable(state, job)
+        if not force and graph.before[job.ref("Job")].isdisjoint(latches):
+            _check_order(job, jobs, holds)
+    plan = make_plan(state, jobs, state.objects, all_indexes=True, force=force, from_start=True)
+    if plan.postponed:
+        name = plan.postponed[0]
+        raise Denied(f"job/{name} {plan.left[name]}", hint="nothing was changed; add --force to run them at once")
+    plan.gone = [step.job for step in graph.absent.values() if step.job]
+    plan.left |= dict.fromkeys(plan.gone, "is gone: apply its manifest again")
+    for ref in latches:
+        if status := state.read(ref, ""):
+            _add_reset(plan, status, jobs, graph.absent.values())
+    return plan
+
+
+class _Graph:
+    """The order among the Jobs and latches of the seeds' runs. `absent` are the steps of holds that no Job does."""
+
+    def __init__(self, state: ClusterState, seeds: Sequence[PipelineJob], holds: Sequence[RunHold]) -> None:
+        self._state = state
+        self.before: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
+        self._after: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
+        self._latches: set[ObjectRef] = set()
+        runs = {job.run for job in seeds} | {hold.record.run for hold in holds}
+        known = [job for job in state.jobs.values() if job.run in runs and not _is_of_earlier_epoch(state, job, holds)]
+        self._jobs = {job.ref("Job"): job for job in (*known, *seeds) if last_attempt(known, job) is job}
+        for node, job in self._jobs.items():
+            for ref in job.waits:
+                self._link(self._node(ref, job.run), node)
+            for ref in job.arrives | job.adds:
+                self._link(node, self._node(ref, job.run))
+        self._seeds = {last_attempt(known, job).ref("Job") for job in seeds}
+        barriers = {job.hold for job in seeds if job.hold} | {hold.barrier for hold in holds}
+        self._seeds |= {self._node(barrier.parent, barrier.key) for barrier in barriers}
+        self.absent: dict[ObjectRef, HoldStep] = {}
+        for hold in holds:
+            self._add_absent(hold)
+        if self.absent:
+            self._add_possible_waits()
+
+    def repeated(self) -> tuple[list[PipelineJob], list[ObjectRef]]:
+        """Return the Jobs to repeat, and the latches to reset. A reset needs all Jobs that arrive there again."""
+        nodes, size = set(self._seeds), 0
+        while size != len(nodes):
+            size = len(nodes)
+            nodes = _reachable(nodes, self._after) & _reachable(nodes, self.before)
+            for latch in nodes & self._latches:
+                if latch.kind != Kind.GATE:
+                    nodes |= self.before[latch]
+        return [job for node, job in self._jobs.items() if node in nodes], self._in_order(nodes & self._latches)
+
+    def _in_order(self, latches: Iterable[ObjectRef]) -> list[ObjectRef]:
+        """Sort each latch after those that it depends on. A gate that is reset before them opens again at once."""
+        return sorted(latches, key=lambda latch: (len(_reachable([latch], self.before)), latch))
+
+    def _link(self, first: ObjectRef, second: ObjectRef) -> None:
+        self._after[first].add(second)
+        self.before[second].add(first)
+
+    def _node(self, ref: ObjectRef, run: str) -> ObjectRef:
+        """Return what a pod of a run means by a name. A gate is linked to the objects of its conditions."""
+        if ref.kind not in _LATCHES or ref.namespace != self._state.namespace:
+            return ref
+        parent = self._state.read(ref.parent, "")
+        if parent and parent.spec.keyed and not ref.key:
+            ref = ref._replace(key=run)
+        if ref in self._latches or (parent and parent.spec.keyed and not ref.key):  # never reset all keys
+            return ref
+        self._latches.add(ref)
+        if isinstance(parent, GateStatus):
+            for condition in references(parent.spec.of_key(ref.key), ref.namespace):
+                self._link(self._node(condition, run), ref)
+        return ref
+
+    def _add_absent(self, hold: RunHold) -> None:
+        """Add the steps without a manifest. Only their arrivals show which latches follow them."""
+        works = {job.work for job in self._jobs.values()}
+        for step in hold.record.steps:
+            if not step.name or step.name in works:
+                continue
+            node = ObjectRef("Job" if step.job else "Pod", hold.barrier.namespace, step.job or step.name)
+            self.absent[node] = step
+            for status in self._state.latches_of(hold.record.run):
+                self._node(status.ref, hold.record.run)
+            for latch in self._latches:
+                if any(_is_of_step(arrival, step) for arrival in arrivals_of(self._state.read(latch, ""))):
+                    self._link(node, latch)
+            self._seeds.add(node)
+
+    def _add_possible_waits(self) -> None:
+        """Add the latches that follow a step directly or through gates: a step without a manifest may wait for any."""
+        for status in self._state.latches_of(""):
+            if isinstance(status, GateStatus):
+                self._node(status.ref, "")
+        to_latches = defaultdict(set, {node: later & self._latches for node, later in self._after.items()})
+        self._seeds = _reachable(self._seeds, to_latches)
+
+
+def _is_of_earlier_epoch(state: ClusterState, job: PipelineJob, holds: Sequence[RunHold]) -> bool:
+    """Tell if a Job without a run had ended before the last reset of its objects, as yesterday's Job of a CronJob."""
+    is_step = any(step.name == job.work for hold in holds for step in hold.record.steps)
+    if job.run or is_step or job.is_active or not job.exists:
+        return False
+    statuses = [state.read(ref, "") for ref in (*job.arrives, job.hold) if ref and not ref.key]
+    return any(status and job.ended_ms < state.history(status).epoch_ms for status in statuses)
+
+
+def _reachable(starts: Iterable[ObjectRef], edges: Mapping[ObjectRef, set[ObjectRef]]) -> set[ObjectRef]:
+    reached = set(starts)
+    pending = list(reached)
+    while pending:
+        more = edges[pending.pop()] - reached
+        reached |= more
+        pending += more
+    return reached
+
+
+def _is_of_step(arrival: Arrival | Member, step: HoldStep) -> bool:
+    return arrival.id == step.name or is_of_job(arrival, step.job or step.name)
+
+
+def _check_repeatable(state: ClusterState, job: PipelineJob) -> None:
+    """Raise `Denied` unless a Job can be replaced, or has not got past its waits yet."""
+    if job.is_active:
+        awaited = [state.read(ref, job.run) for ref in job.annotated_waits]
+        if all(status and status.phase in {"Open", "Done"} for status in awaited):
+            raise Denied(
+                f"job/{job.name} has not ended, so the run cannot be repeated from its start",
+                hint="nothing was changed; repeat the command when the Job has ended",
+            )
+    elif job.manager:
+        raise Denied(
+            f"job/{job.name} belongs to {job.manager}, so koncli cannot repeat it",
+            hint=f"nothing was changed; delete {job.manager}, repeat the command, and apply it again",
+        )
+
+
+def _check_order(job: PipelineJob, jobs: Sequence[PipelineJob], holds: Sequence[RunHold]) -> None:
+    """Raise `Denied` if a Job that waits for nothing may have relied on being created after an earlier step."""
+    by_work = {other.work: other for other in jobs}
+    for hold in holds:
+        for step in hold.record.steps if hold.members([job]) else ():
+            if step.name == job.work:
+                break
+            earlier = by_work.get(step.name)
+            if step.name and (earlier is None or _was_created_after(job, earlier)):
+                raise Denied(
+                    f"job/{job.name} came after {step.name}, but has no wait that would keep this order",
+                    hint=f"nothing was changed; delete the Job, run koncli rerun {hold.barrier.id} --from-start, and "
+                    "apply the Job in its turn. Or add --force to start it at once",
+                )
+
+
+def _was_created_after(job: PipelineJob, earlier: PipelineJob) -> bool:
+    return earlier.first_created_ms < job.first_created_ms and 0 < earlier.ended_ms <= job.first_created_ms
+
+
+def _add_reset(plan: Plan, status: Status, jobs: Sequence[PipelineJob], absent: Collection[HoldStep]) -> None:
+    """Plan the reset of a latch, and warn of the arrivals that no repeated work brings back."""
+    is_added_to = any(ref.parent == status.ref.parent for job in jobs for ref in job.adds)
+    members = status.added if isinstance(status, WaitGroupStatus) and not is_added_to else 0
+    plan.reset.append(Reset(status, members))
+    names = {name for job in jobs for name in (job.name, job.work)}
+    ids = {given for job in jobs for index in job.indexes or [0] for given in job.arrival_ids(index).values()}
+    lost = []
+    for arrival in arrivals_of(status):
+        is_of_jobs = arrival.id in ids or any(is_of_job(arrival, name) for name in names)
+        if not is_of_jobs and not any(_is_of_step(arrival, step) for step in absent):
+            lost.append(arrival.name or arrival.id)
+    if lost:
+        plan.warnings.append(f"{status.ref.id} loses the arrival of {named(lost)}, which you must repeat yourself")

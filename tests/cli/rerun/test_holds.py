@@ -1,0 +1,249 @@
+"""`koncli rerun` of a run that has a hold, with a real Redis and a cluster in memory."""
+
+import pytest
+
+from konductor_core.errors import Denied, LeaseLost, NotFound, Unavailable
+from konductor_core.flows import holds
+from konductor_core.flows.protocol.steps import Command
+from konductor_core.pods.annotations import DONE_INDEXES
+from konductor_core.storage import keys as layout
+from konductor_core.values.members import PodRole
+from konductor_core.values.process import Owner
+from tests.cli.rerun import given
+from tests.cli.rerun.cluster import LATER
+
+HOLD = "barrier/tested/v1"
+NAMES = [{"subject": "job/test"}, {"subject": HOLD}, {"run": "v1"}]
+
+
+def member(script="work", **annotations):
+    return given.spec_of(script, run="v1", acquire_mutex="staging", hold_until="barrier/tested", **annotations)
+
+
+def work(k, step, *, has_job=True, holder=HOLD):
+    """Let a pod join the hold, and leave it."""
+    role = PodRole(step, step if has_job else "", run="v1")
+    pod = k.as_pod(is_hold=True, role=role, owner=Owner(step, f"uid-{step}", "node"))
+    pod.mutex("staging").lock(holder=holder, timeout=0).release()
+
+
+def end_hold(k, verdict="Failed"):
+    known = {}
+    k.driver.run(holds.list_holds(k.namespace, known))
+    for hold in known.values():
+        k.driver.run(holds.renew(hold))
+        k.driver.run(holds.conclude(hold, verdict))
+
+
+def overtake(k):
+    k.mutex("staging").lock(holder="v2", timeout=0).release()
+
+
+def phases(cluster):
+    return [cluster.k.barrier(name, key="v1").status().phase for name in ("deployed", "tested")]
+
+
+@pytest.fixture
+def staging(empty_cluster):
+    k = empty_cluster.k
+    k.mutex("staging").define("1m")
+    k.barrier("deployed").define(1, keyed=True)
+    k.barrier("tested").define(2, timeout="1h", keyed=True)
+    k.barrier("tested", key="v1").fail("why")
+    return empty_cluster
+
+
+@pytest.fixture
+def release(staging):
+    """v1 was deployed, its test has failed, and its hold has ended."""
+    staging.add("deploy", "Complete", member(arrive_barrier="deployed"))
+    staging.add("test", "Failed", member(wait_barrier="deployed", arrive_barrier="tested"))
+    work(staging.k, "deploy")
+    staging.k.barrier("deployed", key="v1").arrive("deploy")
+    work(staging.k, "test")
+    end_hold(staging.k)
+    return staging
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_run_continues_if_nobody_has_had_the_lock(release, name):
+    assert (release.rerun(**name), phases(release)) == (["test"], ["Open", "Waiting"])
+    assert release.rerun(**name) == []
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_an_overtaken_run_continues_only_by_force(release, name):
+    overtake(release.k)
+    with pytest.raises(Denied, match="mutex/staging went to v2") as refusal:
+        release.rerun(**name)
+    assert "--from-start" in refusal.value.hint
+    assert (release.changes, phases(release)) == (0, ["Open", "Failed"])
+    assert release.rerun(**name, force=True) == ["test"]
+    work(release.k, "test")
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_from_start_repeats_complete_jobs_and_closes_what_is_between(release, name):
+    overtake(release.k)
+    assert (release.rerun(**name, from_start=True, dry_run=True), phases(release)) == ([], ["Open", "Failed"])
+    assert (release.rerun(**name, from_start=True), phases(release)) == (["deploy", "test"], ["Waiting"] * 2)
+    with pytest.raises(Denied, match="job/deploy has not ended"):
+        release.rerun(**name, from_start=True)
+
+
+def test_from_start_follows_gates_and_wait_groups_and_leaves_other_jobs(release):
+    k = release.k
+    k.gate("up").define(["job/deploy=Complete"])
+    k.gate("up").open()
+    k.waitgroup("warm").define()
+    k.waitgroup("warm").add()
+    k.waitgroup("warm").done("warm-up")
+    release.add("warm-up", "Complete", given.spec_of("koncli waitgroup done warm", run="v1", wait_gate="up"))
+    release.add("test", "Failed", member(wait_waitgroup="warm", arrive_barrier="tested"))
+    release.add("smoke", "", member(wait_barrier="tested"))
+    release.add("announce", "Complete", given.spec_of(run="v1", wait_gate="up"))
+    release.add("build", "Complete", given.spec_of(run="v1"))
+    assert release.rerun("job/test", from_start=True) == ["deploy", "test", "warm-up"]
+    assert (k.gate("up").status().phase, k.waitgroup("warm").status().counter) == ("Waiting", 1)
+
+
+def test_a_repeated_job_adds_its_members_itself(release):
+    release.k.waitgroup("warm").define()
+    release.k.waitgroup("warm").add()
+    release.add("deploy", "Complete", member("koncli waitgroup add warm"))
+    release.add("test", "Failed", member(wait_waitgroup="warm"))
+    release.rerun(HOLD, from_start=True)
+    assert release.k.waitgroup("warm").status().phase == "Idle"
+
+
+def test_from_start_names_the_arrivals_that_no_job_repeats(release, capsys):
+    release.k.barrier("tested", key="v1").reopen()
+    release.k.barrier("tested", key="v1").arrive("approval")
+    release.rerun(HOLD, from_start=True)
+    assert "barrier/tested/v1 loses the arrival of approval," in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("gone, started", [(["deploy"], ["test"]), (["deploy", "test"], [])])
+def test_from_start_asks_for_the_jobs_that_are_gone(release, gone, started):
+    for name in gone:
+        del release.jobs[name]
+    with pytest.raises(NotFound, match="job/deploy is gone: apply its manifest again"):
+        release.rerun(HOLD, from_start=True)
+    assert (release.created, phases(release)) == (started, ["Waiting"] * 2)
+
+
+@pytest.mark.parametrize("is_gone", [False, True])
+def test_from_start_does_not_start_at_once_what_was_created_in_turn(release, is_gone):
+    release.add("test", "Failed", member(arrive_barrier="tested"), creationTimestamp=given.stamp(LATER + 5))
+    if is_gone:
+        del release.jobs["deploy"]
+    with pytest.raises(Denied, match="job/test came after deploy"):
+        release.rerun(HOLD, from_start=True)
+    assert release.changes == 0
+
+
+@pytest.mark.parametrize("from_start", [False, True])
+@pytest.mark.parametrize("change", range(1, 5))
+def test_an_interrupted_repetition_continues(release, change, from_start):
+    overtake(release.k)
+    release.interruption = change, True
+    with pytest.raises(Unavailable):
+        release.rerun("job/test", from_start=True)
+    release.interruption = None
+    release.rerun("job/test", from_start=from_start)
+    assert [job["status"]["conditions"] for job in release.jobs.values()] == [[], []]
+    assert (phases(release), release.saved("deploy").exists()) == (["Waiting"] * 2, False)
+
+
+@pytest.mark.parametrize("flag", ["all_indexes", "from_start"])
+def test_an_overtaken_first_step_starts_unless_it_keeps_indexes(staging, flag):
+    staging.add("deploy", "Failed", member(indexes=2))["status"]["completedIndexes"] = "0"
+    work(staging.k, "deploy")
+    end_hold(staging.k)
+    overtake(staging.k)
+    with pytest.raises(Denied):
+        staging.rerun("job/deploy")
+    assert staging.rerun("job/deploy", **{flag: True}) == ["deploy"]
+    assert DONE_INDEXES not in staging.jobs["deploy"]["spec"]["template"]["metadata"]["annotations"]
+
+
+def test_steps_with_an_open_barrier_between_them_are_not_repeated_in_order(release):
+    release.add("deploy", "Failed", member("koncli barrier arrive deployed"))
+    overtake(release.k)
+    with pytest.raises(Denied, match="went to v2"):
+        release.rerun(run="v1")
+
+
+def test_the_barrier_of_the_hold_is_reopened(staging):
+    staging.add("deploy", "Failed", member(arrive_barrier="deployed"))
+    staging.rerun("job/deploy")
+    assert staging.k.barrier("tested", key="v1").status().phase == "Waiting"
+
+
+@pytest.mark.parametrize("is_guest", [False, True])
+@pytest.mark.parametrize("name", NAMES[1:])
+def test_a_lost_hold_without_jobs_starts_again(staging, capsys, name, is_guest):
+    def invite():
+        yield Command(("SET", layout.hosts("etl"), "shared"))
+        yield Command(("SET", layout.guests("shared"), "etl"))
+
+    k, holder = staging.k, HOLD
+    if is_guest:
+        k, holder = k.in_namespace("shared"), f"@etl/{HOLD}"
+        k.driver.run(invite())
+        k.mutex("staging").define("1m")
+    work(k, "deploy", has_job=False, holder=holder)
+    end_hold(k, "give-up")
+    staging.rerun(**name)
+    assert "can now be started again" in capsys.readouterr().err
+    assert staging.k.barrier("tested", key="v1").status().phase == "Waiting"
+    work(k, "test", has_job=False, holder=holder)
+
+
+def test_overtaken_tasks_start_again_only_from_the_first(staging, capsys):
+    for step in ("deploy", "test"):
+        work(staging.k, step, has_job=False)
+    end_hold(staging.k, "give-up")
+    overtake(staging.k)
+    staging.rerun(HOLD)
+    assert "must begin with deploy" in capsys.readouterr().err
+    with pytest.raises(LeaseLost):
+        work(staging.k, "test", has_job=False)
+    work(staging.k, "deploy", has_job=False)
+
+
+@pytest.mark.parametrize("from_start", [False, True])
+def test_a_superseded_run_is_left_alone(release, from_start):
+    release.add_pod("test", given.pod_of(given.ended("konductor-acquire", 7)))
+    overtake(release.k)
+    assert (release.rerun(HOLD, from_start=from_start), phases(release)) == ([], ["Open", "Failed"])
+
+
+def test_an_unknown_hold_is_named(release):
+    with pytest.raises(NotFound, match="has no hold"):
+        release.rerun("barrier/tested/v9")
+
+
+def test_from_start_finds_the_hold_of_a_job_that_is_gone(release):
+    del release.jobs["test"]
+    with pytest.raises(NotFound, match="job/test is gone: apply its manifest again"):
+        release.rerun("job/test", from_start=True)
+    assert (release.created, phases(release)) == (["deploy"], ["Waiting"] * 2)
+
+
+def test_a_first_step_that_would_be_superseded_does_not_let_the_run_continue(release):
+    release.k.mutex("staging").define("1m", on_conflict="KeepNewest")
+    release.jobs["deploy"]["metadata"]["creationTimestamp"] = given.stamp(0)
+    overtake(release.k)
+    with pytest.raises(Denied, match="went to v2"):
+        release.rerun("job/test")
+    with pytest.raises(Denied, match="job/deploy is superseded"):
+        release.rerun("job/test", from_start=True)
+
+
+def test_without_a_run_the_jobs_from_before_a_reset_are_not_repeated(staging):
+    staging.k.barrier("plain").define(1, timeout="1h")
+    spec = given.spec_of(acquire_mutex="staging", hold_until="barrier/plain", arrive_barrier="plain")
+    staging.jobs["yesterday"] = given.body_of("yesterday", spec, "Complete")
+    staging.add("today", "Failed", spec)
+    assert staging.rerun("barrier/plain", from_start=True) == ["today"]
