@@ -78,9 +78,9 @@ def rerun(
     from koncli.rerun import replace
     from koncli.rerun.api import KubernetesApi
     from koncli.rerun.from_start import plan_from_start
-    from koncli.rerun.holds import restart_holds
     from koncli.rerun.plan import make_plan
     from koncli.rerun.preflight import Preflight
+    from koncli.rerun.restarts import restart_holds
     from koncli.rerun.saved import SavedJobs
     from koncli.rerun.state import ClusterState
 

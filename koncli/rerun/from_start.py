@@ -1,4 +1,4 @@
-"""Plan `--from-start`: repeat the chosen Jobs, the other Jobs of their holds, and all that lies between them. Pure."""
+"""Plan `--from-start`: repeat the chosen Jobs, the other Jobs of their holds, and all that lies between them."""
 
 from __future__ import annotations
 

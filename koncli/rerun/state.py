@@ -12,6 +12,7 @@ from koncli.rerun.cron import check_scheduled
 from koncli.rerun.holds import RunHold
 from koncli.rerun.jobs import PipelineJob, time_of
 from koncli.rerun.plan import attempts
+from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import History
 from konductor_core.errors import InvalidInput, NotFound, NotShared, did_you_mean, quoted
 from konductor_core.explain.live.graph import failures
@@ -131,7 +132,7 @@ class ClusterState:
         jobs = [job for job in self.jobs.values() if job.hold == barrier]
         status = self.read(barrier.parent, barrier.key)
         if status and (status.key or not status.spec.keyed):
-            self.objects = [] if any(hold.is_superseded(self) for hold in self._named_holds) else [status]
+            self.objects = [] if any(is_superseded(self, hold) for hold in self._named_holds) else [status]
         elif not jobs and not self._named_holds:
             raise self._unknown("hold", barrier.id, {hold.barrier.id for hold in listed})
         return self._with_interrupted(jobs)
