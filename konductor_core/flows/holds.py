@@ -180,7 +180,7 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
     hold.memory_ms = status.spec.key_ttl_ms or MEMORY_MS
     exists = status.key == keys.key
     if not exists or status.epoch != hold.barrier_epoch:
-        # A waiter or an expected arrival creates a deleted key again at once, so only the history tells.
+        # A waiter or a failure may have created a deleted key again, so only the history tells.
         history = yield from events(keys, EVENTS_READ, None)
         if any(event.type == "deleted" and event.at_ms >= hold.granted_ms for event in history):
             return "Deleted"
