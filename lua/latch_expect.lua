@@ -19,7 +19,7 @@ local RECORDED = 50 -- failures of one report that the history gets
 
 -- Returns the participants of the arguments, and whether one has failed.
 local function read_arguments()
-  local list, has_failure = records.rows(3, 'participants'), false
+  local list, has_failure = records.rows(3, 'participants', {at = true}), false
   for _, row in ipairs(list) do
     row.name = row.name or ''
     if row.at then

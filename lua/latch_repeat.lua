@@ -13,7 +13,7 @@
 --@import records: records
 
 operation('latch_repeat', FREES, function()
-  local repeats = records.rows(1, 'repeats')
+  local repeats = records.rows(1, 'repeats', {created = true})
   for _, who in ipairs(repeats) do
     who.attempt, who.before = who.attempt or '', tonumber(who.created) + 1000
   end

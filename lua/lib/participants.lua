@@ -14,7 +14,7 @@ do
   -- Returns the participant of a call: its id, and the fields from ARGV[first] on. Formats 1 and 2 count it under its
   -- `uid`.
   function participants.of(id, first)
-    local who = records.read(first)
+    local who = records.read(first, {})
     who.id, who.name, who.attempt, who.pool = id, who.name or '', who.attempt or '', who.pool or ''
     who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
     return who

@@ -13,7 +13,9 @@ local records = {}
 
 -- Returns the record in the arguments from ARGV[first] on, and the lists of records that follow it, by their names.
 -- Empty fields are left out. Fails for a wrong number, so call it before the first write.
-function records.read(first)
+-- A record that is no model gives the set of its own `numbers`.
+function records.read(first, numbers)
+  numbers = numbers or IS_NUMBER
   local head, lists = {}, {}
   local record = head
   for i = first + 1, #ARGV, 2 do
@@ -23,15 +25,15 @@ function records.read(first)
       lists[value] = lists[value] or {}
       table.insert(lists[value], record)
     elseif value ~= '' then
-      record[name] = IS_NUMBER[name] and text(whole(i, name, 0)) or value
+      record[name] = numbers[name] and text(whole(i, name, 0)) or value
     end
   end
   return head, lists
 end
 
 -- Returns one list of records in the arguments, as far as one call can look after it.
-function records.rows(first, name)
-  local _, lists = records.read(first)
+function records.rows(first, name, numbers)
+  local _, lists = records.read(first, numbers)
   local rows = lists[name] or {}
   return {unpack(rows, 1, math.min(#rows, MOST_ROWS))}
 end

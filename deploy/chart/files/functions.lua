@@ -1,5 +1,5 @@
-#!lua name=konductor_cf81685463
-local LIBRARY = 'konductor_cf81685463'
+#!lua name=konductor_969dab40ec
+local LIBRARY = 'konductor_969dab40ec'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -187,7 +187,8 @@ local IS_NUMBER = {['added']=true, ['anonymous']=true, ['at']=true, ['bypass']=t
 ['ttl']=true, ['window']=true}
 local MOST_ROWS = 1500
 local records = {}
-function records.read(first)
+function records.read(first, numbers)
+numbers = numbers or IS_NUMBER
 local head, lists = {}, {}
 local record = head
 for i = first + 1, #ARGV, 2 do
@@ -197,13 +198,13 @@ record = {}
 lists[value] = lists[value] or {}
 table.insert(lists[value], record)
 elseif value ~= '' then
-record[name] = IS_NUMBER[name] and text(whole(i, name, 0)) or value
+record[name] = numbers[name] and text(whole(i, name, 0)) or value
 end
 end
 return head, lists
 end
-function records.rows(first, name)
-local _, lists = records.read(first)
+function records.rows(first, name, numbers)
+local _, lists = records.read(first, numbers)
 local rows = lists[name] or {}
 return {unpack(rows, 1, math.min(#rows, MOST_ROWS))}
 end
@@ -5914,7 +5915,7 @@ local records = lib.records.records
 local participants = {}
 do
 function participants.of(id, first)
-local who = records.read(first)
+local who = records.read(first, {})
 who.id, who.name, who.attempt, who.pool = id, who.name or '', who.attempt or '', who.pool or ''
 who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
 return who
@@ -6218,7 +6219,7 @@ local participants = lib.participants.participants
 local records = lib.records.records
 local RECORDED = 50 -- failures of one report that the history gets
 local function read_arguments()
-local list, has_failure = records.rows(3, 'participants'), false
+local list, has_failure = records.rows(3, 'participants', {at = true}), false
 for _, row in ipairs(list) do
 row.name = row.name or ''
 if row.at then
@@ -6318,7 +6319,7 @@ local finish, tell_progress = lib.latch.finish, lib.latch.tell_progress
 local participants = lib.participants.participants
 local records = lib.records.records
 operation('latch_repeat', FREES, function()
-local repeats = records.rows(1, 'repeats')
+local repeats = records.rows(1, 'repeats', {created = true})
 for _, who in ipairs(repeats) do
 who.attempt, who.before = who.attempt or '', tonumber(who.created) + 1000
 end
