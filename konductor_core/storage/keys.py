@@ -29,6 +29,7 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
     konductor:{ns}:gone:<uid>             string  that pod has ended for the API, but its keeper ran; TTL 15 s
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
                                                   TTL 60 s, kept by the controller
+    konductor:{ns}:shortages              string  JSON: holds whose next pod lacks room; TTL 60 s, likewise
     konductor:{ns}:origins                hash    pod -> JSON of its workload; TTL 7 days, kept by the controller
     konductor:{ns}:pulse                  string  when a controller last reached Redis, the end of the grace period
                                                   after a gap, and that after a change of Redis' address; TTL 24 h
@@ -206,6 +207,11 @@ def origins(namespace: str) -> str:
 def obstacles(namespace: str) -> str:
     """Return the key of the controller's note on pods that cannot start."""
     return _of(namespace, "obstacles")
+
+
+def shortages(namespace: str) -> str:
+    """Return the key of the controller's note on holds whose next pod lacks room."""
+    return _of(namespace, "shortages")
 
 
 def holds(namespace: str) -> str:

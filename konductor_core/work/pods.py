@@ -119,6 +119,8 @@ class Pod:
     failed_wait: Exit = field(default_factory=Exit)
     stamp: JobStamp = field(default_factory=JobStamp)
     role: PodRole = field(default_factory=PodRole)
+    unschedulable: str = ""
+    """Why the scheduler finds no node for it."""
 
     @property
     def ended(self) -> bool:
@@ -190,7 +192,15 @@ class Pod:
             failed_wait=_failed_wait(pod),
             stamp=JobStamp.parse(_of_acquirer(pod, JOB_STAMP)),
             role=PodRole.parse(_of_acquirer(pod, HOLD_ROLE)),
+            unschedulable=_unschedulable(pod),
         )
+
+
+def _unschedulable(pod: KubePod) -> str:
+    for condition in pod.conditions:
+        if (condition.get("type"), condition.get("reason")) == ("PodScheduled", "Unschedulable"):
+            return str(condition.get("message") or "no node fits")[:LONGEST_MESSAGE]
+    return ""
 
 
 def _failed_wait(pod: KubePod) -> Exit:

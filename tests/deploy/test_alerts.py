@@ -99,6 +99,10 @@ def fail_a_barrier(time: Timeline) -> None:
     time.active.show(Kind.BARRIER, "b", spec={"expected": 2}, phase="Failed")
 
 
+def take_the_room_of_a_hold(time: Timeline) -> None:
+    time.active.stalls.note_deadlocks("etl", {ObjectRef(Kind.MUTEX, "etl", "m")})
+
+
 def fail_a_gate(time: Timeline) -> None:
     time.active.show(Kind.GATE, "g", phase="Failed", verdict="Failed")
 
@@ -179,6 +183,7 @@ INCIDENTS: list[tuple[Callable[[Timeline], None], int, set[str]]] = [
     (wait_at(Kind.GATE), 61, {"KonductorNoProgress Gate etl/x"}),
     (wait_at(Kind.ONCE), 61, {"KonductorNoProgress Once etl/x"}),
     (wait_at(Kind.SEMAPHORE, spec={"permits": 1}), 31, {"KonductorSemaphoreStuck etl/x"}),
+    (take_the_room_of_a_hold, 6, {"KonductorDeadlock Mutex etl/m"}),
     (wait_at(Kind.MUTEX), 31, {"KonductorLockStuck Mutex etl/x"}),
     (wait_at(Kind.RWMUTEX), 31, {"KonductorLockStuck RWMutex etl/x"}),
     (fail_runs, 3, {"KonductorOnceFails etl/o"}),

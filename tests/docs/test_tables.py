@@ -105,6 +105,7 @@ CONTROLLERS = (
     "mirrors",
     "namespaces",
     "obstacles",
+    "shortages",
     "pulse",
     "written",
 )

@@ -112,6 +112,13 @@
   annotations:
     summary: "No permit of {{ $labels.namespace }}/{{ $labels.name }} is granted"
     description: "Requests wait, and none was granted for {{ $value | humanizeDuration }}."
+- alert: KonductorDeadlock
+  expr: max by (kind, namespace, name) (konductor_deadlocked) == 1
+  for: 5m # an autoscaler may still bring a node
+  labels: {severity: warning}
+  annotations:
+    summary: "A hold of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is deadlocked with a waiter"
+    description: The waiter has the node or the quota that the next pod of the hold needs. The waiter's Event Deadlock has the remedy.
 - alert: KonductorLockStuck
   expr: max by (kind, namespace, name) (konductor_stalled_seconds{kind=~"Mutex|RWMutex"}) > 1800
   labels: {severity: warning}

@@ -240,6 +240,11 @@ class ObjectMetrics:
             for key, seconds in nlargest(self._limit, waits.items(), key=itemgetter(1)):
                 family.add_metric((str(key.kind), key.namespace, key.name), seconds)
             yield family
+        text = "1 if a waiter has the node or the quota that a hold of the object needs."
+        family = GaugeMetricFamily("konductor_deadlocked", text, labels=OBJECT)
+        for key in self._stalls.deadlocked()[: self._limit]:
+            family.add_metric((str(key.kind), key.namespace, key.name), 1)
+        yield family
         total = GaugeMetricFamily("konductor_objects", "Objects by kind.", labels=("kind",))
         hidden = GaugeMetricFamily(
             "konductor_objects_hidden", "Objects without metrics of their own.", labels=("kind",)

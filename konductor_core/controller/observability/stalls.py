@@ -50,6 +50,7 @@ class Stalls:
         self._clock = clock
         self._waits: dict[ObjectRef, _Wait] = {}
         self._undefined: dict[str, dict[ObjectRef, float]] = {}
+        self._deadlocked: dict[str, set[ObjectRef]] = {}
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
         """Take over the waits of a snapshot, or forget those of an object that is gone."""
@@ -69,10 +70,22 @@ class Stalls:
         now = self._clock()
         self._undefined[namespace] = {key: now - seconds for key, seconds in waited.items()}
 
+    def note_deadlocks(self, namespace: str, locks: set[ObjectRef]) -> None:
+        """Take over the locks whose waiters have the room that holds of a namespace need."""
+        if locks:
+            self._deadlocked[namespace] = locks
+        else:
+            self._deadlocked.pop(namespace, None)
+
+    def deadlocked(self) -> list[ObjectRef]:
+        """Return those locks for all namespaces."""
+        return sorted({lock for locks in self._deadlocked.values() for lock in locks})
+
     def clear(self) -> None:
         """Forget all waits."""
         self._waits.clear()
         self._undefined.clear()
+        self._deadlocked.clear()
 
     def waited(self, key: ObjectRef) -> float:
         """Return for how many seconds the oldest waiter of an object has waited; 0 if there is none."""

@@ -30,12 +30,25 @@ if TYPE_CHECKING:
 
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.flows.reading.obstacles import Obstacle
+    from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Failure, Status
 
 __all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]
 
 RootType = Literal[
-    "deadlock", "failed", "node", "quota", "start", "absent", "paused", "stopped", "unknown", "held", "rate", "running"
+    "deadlock",
+    "failed",
+    "node",
+    "quota",
+    "start",
+    "absent",
+    "paused",
+    "stopped",
+    "room",
+    "unknown",
+    "held",
+    "rate",
+    "running",
 ]
 """The types of causes, the worst first. Those after `stopped` may end by themselves."""
 
@@ -63,8 +76,8 @@ class Root(NamedTuple):
     name: str
 
 
-Node: TypeAlias = "Wait | Closed | FailedWork | Root"
-Evidence: TypeAlias = "Deadlock | FailedWork | Obstacle | Held | Closed | str"
+Node: TypeAlias = "Wait | Closed | FailedWork | Held | Root"
+Evidence: TypeAlias = "Deadlock | FailedWork | Obstacle | Shortage | Held | Closed | str"
 
 
 class Blockers:
@@ -79,11 +92,15 @@ class Blockers:
         self._aliased: defaultdict[tuple[str, str], list[Wait]] = defaultdict(list)
         self._obstacles: defaultdict[tuple[str, str], list[tuple[str, Obstacle]]] = defaultdict(list)
         self._deadlocked: dict[Wait, Root] = {}
+        self._without_room: dict[tuple[str, str], Root] = {}
+        """By namespace and name: of holds, and of their Jobs and pods."""
         for graph in self.graphs.values():
             self._index(graph)
         waits = [wait for graph in home.hosts for wait in graph.waits() if wait.namespace == home.namespace]
         failed = [FailedWork(ref, pod) for pod, ref in home.failed_waits.items()]
-        self.add([*home.waits(), *waits, *failed, *map(Closed, home.failed)])
+        holds = [held for graph in self.graphs.values() for name in graph.shortages for held in graph.held_by(name)]
+        holds = [held for held in holds if home.namespace in {held.ref.namespace, held.lease.namespace}]
+        self.add([*home.waits(), *waits, *failed, *holds, *map(Closed, home.failed)])
 
     def _index(self, graph: WaitGraph) -> None:
         for wait in graph.waits():
@@ -94,8 +111,16 @@ class Blockers:
         for obstacle in graph.obstacles.values():
             for name in {obstacle.who[4:]} if obstacle.is_quota else graph.origins.aliases(obstacle.who):
                 self._obstacles[_located(graph.namespace, name)].append((graph.namespace, obstacle))
+        deadlocks = {}
         for deadlock in find_deadlocks(graph):
-            self._deadlocked |= dict.fromkeys((step.wait for step in deadlock.steps), self._deadlock(deadlock))
+            root = deadlocks[deadlock.steps[0].shortage] = self._deadlock(deadlock)
+            self._deadlocked |= dict.fromkeys((step.wait for step in deadlock.steps), root)
+        for shortage in graph.shortages.values():
+            namespace, holder = _located(graph.namespace, shortage.holder)
+            root = deadlocks.get(shortage) or self._root("room", namespace, holder, shortage)
+            origin = self.graphs.get(namespace, graph).origins.of(shortage.name)
+            for name in (holder, shortage.name, origin.work, *origin.arrivals):
+                self._without_room[namespace, name] = root
 
     def status(self, ref: ObjectRef) -> Status | None:
         """Return the snapshot of an object of any of the namespaces."""
@@ -162,13 +187,19 @@ class Blockers:
                 graph = self.graphs[node.ref.namespace]
                 parts = [part for part in graph.together(node) if _lacks(graph, part)] or [node]
                 return [Closed(part.ref, part.namespace if graph.is_passed(part) else None) for part in parts]
-            case FailedWork(ref, name, failure):
-                if awaited := [Closed(ref) for ref in self._awaited_by(node) if self._is_closed(ref)]:
-                    return awaited
-                return [self._root("failed", ref.namespace, failure.job or name, node)] if failure else []
+            case FailedWork():
+                return self._of_failed(node)
             case Closed():
                 return [*self._of_object(node)]
+            case Held():
+                return self._of_holder(self.graphs[node.ref.namespace], node)
         return ()
+
+    def _of_failed(self, work: FailedWork) -> list[Node]:
+        ref, name, failure = work
+        if awaited := [Closed(ref) for ref in self._awaited_by(work) if self._is_closed(ref)]:
+            return [*awaited]
+        return [self._root("failed", ref.namespace, failure.job or name, work)] if failure else []
 
     def _awaited_by(self, work: FailedWork) -> Iterator[ObjectRef]:
         """Yield the objects in whose wait a pod or Job may have failed."""
@@ -218,6 +249,8 @@ class Blockers:
 
     def _of_holder(self, graph: WaitGraph, held: Held) -> list[Node]:
         """Return what keeps a holder from its work; nothing if it works."""
+        if root := self._without_room.get(_located(graph.namespace, held.holder)):
+            return [root]
         pods = graph.members_of(held) if held.lease.hold else []
         names = [_located(graph.namespace, name) for name in {held.holder, held.root, held.actor, *held.pods, *pods}]
         obstacles = [self._hindered(*found) for name in names for found in self._obstacles.get(name, ())]
@@ -228,6 +261,7 @@ class Blockers:
     def _of_work(self, namespace: str, *names: str) -> list[Node]:
         """Return what keeps a Job, an index or a pod from its work; nothing if it works."""
         found = [self._hindered(*found) for name in names for found in self._obstacles.get((namespace, name), ())]
+        found += filter(None, (self._without_room.get((namespace, name)) for name in names))
         return [*found] or [wait for name in names for wait in self._aliased.get((namespace, name), ())]
 
     def _hindered(self, namespace: str, obstacle: Obstacle) -> Root:

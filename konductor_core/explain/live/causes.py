@@ -17,6 +17,7 @@ from konductor_core.explain.live.deadlock import Deadlock
 from konductor_core.explain.live.graph import Held, Wait, resumes_by_itself
 from konductor_core.explain.live.remedies import Remedy, recovery, remedies_of
 from konductor_core.flows.reading.obstacles import Obstacle
+from konductor_core.flows.reading.shortages import Shortage
 from konductor_core.models.base import Model, count, flag, internal, items, moment
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.durations import about
@@ -176,6 +177,12 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
             return ("" if first.is_quota else "Pod ") + sentences.hindered(first._replace(who=root.name))
         case FailedWork():
             return sentences.failed([work.failure for work in evidence])
+        case Shortage():
+            return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
+    return _described_object(graph, root, first, others)
+
+
+def _described_object(graph: WaitGraph, root: Root, first: Closed, others: list[Any]) -> str:
     ref = first.ref
     if root.type == "running":
         return f"{sentences.named(others)} {'have' if others[1:] else 'has'} not finished, so {ref.id} is not open yet"

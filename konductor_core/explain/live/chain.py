@@ -205,6 +205,8 @@ class Chain:
             expires_ms=lease.expires_ms,
         )
         self.obstacles([held.actor, *held.pods], depth + 1)
+        if shortage := self._graph.shortages.get(held.holder):
+            self._add(depth + 1, "note", sentences.without_room(shortage), holder=held.holder)
         if barrier := self._graph.barrier_of(held):
             standing = sentences.standing(self._graph, barrier.ref)
             self._add(depth + 1, "object", f"{barrier.ref.id}: {standing}", object=barrier.ref.id)

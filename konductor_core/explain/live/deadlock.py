@@ -6,8 +6,8 @@ that are none, because a semaphore's waiter needs only some of its holders.
 
 A deadlock of leases and places in queues is certain. It is likely if it assumes that a pod is one program, that a
 waiter is the arrival a barrier misses, that a waiter is the wait group's member of the same name, or that nothing but
-the waiting pods could free a ResourceQuota. The pods of a shared lease count as one program then, and a hold as a
-waiter at its barrier.
+the waiting pods could free a ResourceQuota or a node. The pods of a shared lease count as one program then, and a
+hold as a waiter at its barrier.
 """
 
 from __future__ import annotations
@@ -27,10 +27,20 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from konductor_core.explain.live.graph import Held, WaitGraph
+    from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["PENDING_STATES", "Deadlock", "Step", "cycle_from", "find_deadlock", "find_deadlocks", "quota_deadlocks"]
+__all__ = [
+    "PENDING_STATES",
+    "Deadlock",
+    "Step",
+    "cycle_from",
+    "find_deadlock",
+    "find_deadlocks",
+    "quota_deadlocks",
+    "room_deadlocks",
+]
 
 WAITS_CHECKED: Final = 50
 """Limit of the waits for one object that are searched for a deadlock."""
@@ -40,7 +50,7 @@ PENDING_STATES: Final = {"Ready", "Available", "Unlocked", "Done", "Open"}
 
 
 T = TypeVar("T")
-How = Literal["holds", "ahead", "missing", "member", "quota"]
+How = Literal["holds", "ahead", "missing", "member", "quota", "room"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +58,8 @@ class Step:
     """One step of a deadlock: a wait, the actor that blocks it, and how.
 
     `ref` is the object at which it blocks: the one waited for, or one that a gate waited for depends on. `detail` is
-    the refusal of a quota. With `at_cap`, the blocker holds what the cap allows the namespace of both.
+    the refusal of a quota. With `at_cap`, the blocker holds what the cap allows the namespace of both. With a
+    `shortage`, the blocker is a hold, and the waiter has the room that the hold needs.
     """
 
     wait: Wait
@@ -58,6 +69,7 @@ class Step:
     held: Held | None = None
     detail: str = ""
     at_cap: bool = False
+    shortage: Shortage | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +108,19 @@ def find_deadlocks(graph: WaitGraph) -> list[Deadlock]:
             if steps and known.isdisjoint(step.wait for step in steps):
                 known |= {step.wait for step in steps}
                 found.append(Deadlock(steps, certain, inside=True))
+    found += [deadlock for deadlock in room_deadlocks(graph) if deadlock.steps[0].wait not in known]
     return found + quota_deadlocks(graph, [wait for wait in graph.waits() if wait not in known])
+
+
+def room_deadlocks(graph: WaitGraph) -> list[Deadlock]:
+    """Return a deadlock for each hold whose next pod needs the node or the quota that a waiter for its lock has."""
+    deadlocks = []
+    for holder, shortage in graph.shortages.items():
+        occupants = {occupant.holder for occupant in shortage.occupants}
+        if waits := [wait for wait in graph.queued_behind(holder) if wait.holder in occupants]:
+            step = Step(waits[0], holder, "room", waits[0].ref, shortage=shortage)
+            deadlocks.append(Deadlock((step,), certain=False, inside=True))
+    return deadlocks
 
 
 def quota_deadlocks(graph: WaitGraph, waits: Iterable[Wait]) -> list[Deadlock]:

@@ -189,6 +189,7 @@ class _Subject:
         for holder in holders:
             self.chain.holder(holder)
             self.waits += graph.waits_of(holder)
+            self.failed += (held for held in graph.held_by(holder) if held.lease.hold)
         self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))
         if not holders:
             self._note_parts(what, ref)

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Check, Holder, Listener, Status, Waiter
     from konductor_core.models.objects import Named
 
@@ -169,6 +170,33 @@ class WaitGraph:
         self.origins = self._origins(scene)
         self.member_of = self._members()
         """The holder of each pod that shares a lease, or that waits while its Job has one."""
+        self.shortages = self._standing_still(scene.awaited.shortages)
+        """What keeps each hold from going on that has a lease, lacks room, and has no pod at work."""
+
+    def _standing_still(self, shortages: Sequence[Shortage]) -> dict[str, Shortage]:
+        # With `wait-mode: schedule`, a pod is a member before it has a node.
+        unscheduled = {(shortage.holder, shortage.name) for shortage in shortages}
+        by_holder: dict[str, Shortage] = {}
+        for shortage in shortages:
+            leases = self.held_by(shortage.holder)
+            members = {(held.holder, member.pod) for held in leases for member in held.lease.members}
+            if leases and members <= unscheduled:
+                by_holder.setdefault(shortage.holder, shortage)
+        return by_holder
+
+    def queued_behind(self, holder: str) -> list[Wait]:
+        """Return the waits for a hold's locks that the holds with `shortages` block, whatever other holders do."""
+        waits: list[Wait] = []
+        for ref in sorted({held.ref for held in self.held_by(holder)}):
+            status, is_blocked = self.statuses[ref], False
+            kept = sum(held.lease.permits for held in self.held[ref] if held.holder in self.shortages)
+            for wait in self.queues.get(ref, ()):
+                if isinstance(status, PermitStatus) and wait.place and wait.holder != holder:
+                    is_short = not fits(status, wait.place.permits, kept)
+                    if is_short or is_blocked:
+                        waits.append(wait)
+                    is_blocked |= is_short and not lets_pass(status, wait.since_ms)
+        return waits
 
     def _origins(self, scene: NamespaceSnapshot) -> Origins:
         """Join the stored origins with what participants say of themselves, and with the names of pods in hosts."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
@@ -22,15 +23,17 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import FailedWork, Node, Root
     from konductor_core.explain.live.deadlock import Deadlock
     from konductor_core.explain.live.graph import Held, WaitGraph
+    from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Remedy", "recovery", "remedies_of"]
+__all__ = ["Remedy", "making_room", "recovery", "remedies_of"]
 
 RemedyType = Literal["logs", "inspect", "repair", "override"]
 
 HOLDERS_MOST: Final = 2
 EARLY_START: Final = "the waiters start although that work may not be done"
+_SUSPEND: Final = """-p '{"spec":{"suspend":true}}'"""
 _SPEC: Final = {"Semaphore": ("--permits", "N"), "Barrier": ("--expected", "N")}
 """Options that `create` requires."""
 
@@ -83,11 +86,10 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield Remedy("once the node is switched off, remove its pod", command, "override", risk)
         case "quota":
             yield from _of_quota(namespace, first.who)
+        case "room":
+            yield from _of_shortage(namespace, first)
         case "start":
-            yield Remedy("see why it cannot start", _kubectl(namespace, "describe", "pod", root.name), "inspect")
-            if any(isinstance(node, Wait) and node.place for node in behind):
-                yield Remedy("end the pod, which frees its permits", _kubectl(namespace, "delete", "pod", root.name))
-            yield Remedy("create what the pod lacks, or correct its template and replace its Job")
+            yield from _of_start(namespace, root.name, behind)
         case "held":
             yield from _of_holders(graph, sorted(evidence[1:], key=lambda held: held.lease.since_ms), "if it hangs, ")
             capped = [node for node in behind if isinstance(node, Wait) and graph.is_capped(node)]
@@ -131,8 +133,41 @@ def _of_quota(namespace: str, job: str) -> Iterator[Remedy]:
     yield Remedy(f"raise the quota, or suspend the Jobs that wait until {job} has its pods")
 
 
+def _of_start(namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:
+    yield Remedy("see why it cannot start", _kubectl(namespace, "describe", "pod", pod), "inspect")
+    if any(isinstance(node, Wait) and node.place for node in behind):
+        yield Remedy("end the pod, which frees its permits", _kubectl(namespace, "delete", "pod", pod))
+    yield Remedy("create what the pod lacks, or correct its template and replace its Job")
+
+
+def _of_shortage(namespace: str, shortage: Shortage) -> Iterator[Remedy]:
+    if shortage.is_quota:
+        yield from _of_quota(namespace, f"job/{shortage.name}")
+    else:
+        yield Remedy("see whether a node is coming", _kubectl(namespace, "describe", "pod", shortage.name), "inspect")
+
+
+def making_room(shortage: Shortage) -> Iterator[Remedy]:
+    """Yield the steps that remove the waiters that have a hold's room. A Job would replace a deleted pod at once."""
+    jobs, pods = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
+    for occupant in shortage.occupants:
+        (jobs if occupant.job else pods)[occupant.namespace].add(occupant.job or occupant.pod)
+    later = f"when the hold {shortage.holder} has ended"
+    for namespace, names in jobs.items():
+        command = _kubectl(namespace, "patch", "job", *sorted(names))
+        text = f"suspend the waiting Jobs, and resume them {later}"
+        yield Remedy(text, command and f"{command} {_SUSPEND}", risk="they stay suspended until you resume them")
+    for namespace, names in pods.items():
+        command = _kubectl(namespace, "delete", "pod", *sorted(names))
+        text = f"delete the waiting pods, and start them again {later}"
+        yield Remedy(text, command, risk="a tool that replaces them at once takes the room again")
+
+
 def _of_deadlock(graph: WaitGraph, deadlock: Deadlock) -> Iterator[Remedy]:
     steps = deadlock.steps
+    if steps[0].shortage:
+        yield from making_room(steps[0].shortage)
+        return
     if steps[0].how == "quota":
         yield from _of_quota(graph.namespace, steps[0].blocker)
         return

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.deadlock import Deadlock, Step
     from konductor_core.explain.live.graph import Held, Part, Wait, WaitGraph
     from konductor_core.flows.reading.obstacles import Obstacle
+    from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Holder, Status
     from konductor_core.values.identity import ObjectRef
 
@@ -43,6 +44,7 @@ __all__ = [
     "standing",
     "taking_part",
     "waiting",
+    "without_room",
 ]
 
 NAMES_SHOWN = 5
@@ -216,6 +218,14 @@ def hindered(obstacle: Obstacle) -> str:
     return f"{obstacle.who} cannot {'create its pods' if obstacle.is_quota else 'start'}: {obstacle.text}"
 
 
+def without_room(shortage: Shortage) -> str:
+    """Describe why the next pod of a hold does not come."""
+    why = f": {shortage.text}" if shortage.text else ""
+    if shortage.is_quota:
+        return f"a quota refuses the pods of job/{shortage.name}{why}"
+    return f"pod {shortage.name} cannot be scheduled{why}"
+
+
 def failed(failures: Sequence[Failure]) -> str:
     """Describe the failures of one Job or pod: `Job extract, index 2, failed: container main exited with code 7`."""
     first = failures[0]
@@ -352,6 +362,9 @@ def deadlocked(deadlock: Deadlock, subject: str = "") -> str:
 def _step(step: Step) -> str:
     """Describe a step of a deadlock."""
     head = f"{step.wait.root} waits for {step.wait.ref.id}"
+    if step.shortage:
+        why = without_room(step.shortage)
+        return f"{head}, which {step.blocker} holds, and takes up the room that this hold needs ({why})"
     if step.ref != step.wait.ref:
         head += f", which needs {step.ref.id}"
     cap = f" (namespace {step.wait.namespace or step.ref.namespace} is at its cap)" if step.at_cap else ""

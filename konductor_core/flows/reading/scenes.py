@@ -12,7 +12,7 @@ from konductor_core.flows.maintenance.pod_notes import unknown_among
 from konductor_core.flows.protocol.objects import events, list_objects
 from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Flow
-from konductor_core.flows.reading import origins
+from konductor_core.flows.reading import origins, shortages
 from konductor_core.flows.reading.obstacles import Obstacle, parse
 from konductor_core.flows.reading.snapshots import READERS, listeners_of, read_keys, waiters_of
 from konductor_core.gates.evaluate import references
@@ -25,6 +25,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Listener, Status, Waiter
     from konductor_core.values.origins import Origin
 
@@ -64,13 +65,14 @@ PODS_CHECKED: Final = 100
 class Awaited:
     """The waiters for objects that do not exist: queues in serving order, and waiters for a latch.
 
-    `obstacles` keep pods from starting, or from being created.
+    `obstacles` keep pods from starting, or from being created. `shortages` keep holds from going on.
     """
 
     now_ms: int = 0
     waiters: dict[ObjectRef, tuple[Waiter, ...]] = field(default_factory=dict)
     listeners: dict[ObjectRef, tuple[Listener, ...]] = field(default_factory=dict)
     obstacles: tuple[Obstacle, ...] = ()
+    shortages: tuple[Shortage, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,7 +234,9 @@ def read_awaited(namespace: str) -> Flow[Awaited]:
     queues, listening = (_by_object(rows_of(reply, name), namespace) for name in ("waiters", "listeners"))
     waiters = {ref: waiters_of(ref, rows) for ref, rows in queues.items()}
     listeners = {ref: named for ref, rows in listening.items() if (named := listeners_of(rows))}
-    return Awaited(int(reply["now"]), waiters, listeners, parse(reply["obstacles"]))
+    return Awaited(
+        int(reply["now"]), waiters, listeners, parse(reply["obstacles"]), (yield from shortages.read(namespace))
+    )
 
 
 def _by_object(rows: list[dict[str, Any]], namespace: str) -> dict[ObjectRef, list[dict[str, Any]]]:

@@ -10,7 +10,7 @@ from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Pod, Table
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.kube_client import Scope
-from konductor_core.pods.annotations import WAITS
+from konductor_core.pods.annotations import WAITS, Annotation
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.stalls import Stalls
     from konductor_core.kube_client import KubernetesClient
 
-__all__ = ["RefusedJobs"]
+__all__ = ["RefusedJobs", "will_end"]
 
 REFUSAL: Final = "exceeded quota"
 PATIENCE: Final = 10.0
@@ -55,6 +55,8 @@ class RefusedJobs:
         self._refusals: Table[ObjectRef, _Refusal] = Table()
         self._refusals.listeners.append(lambda key, *_: on_news(key.namespace))
         self._found: dict[str, tuple[float, list[Obstacle]]] = {}
+        self._without_hold: set[str] = set()
+        """The uids of refused Jobs that have no hold, or have ended."""
 
     async def run(self) -> None:
         """Watch until cancelled."""
@@ -79,17 +81,36 @@ class RefusedJobs:
             self._found[namespace] = time.monotonic() + PATIENCE, await self._look(namespace)
         return self._found[namespace][1]
 
+    def concerns_holds(self, namespace: str) -> bool:
+        """Tell if a quota has refused pods of a Job that may have a hold."""
+        return bool(self._by_job(namespace).keys() - self._without_hold)
+
+    async def of_holds(self, namespace: str) -> list[tuple[KubeJob, str]]:
+        """Return the Jobs with `hold-until` that still lack pods, each with the quota's refusal."""
+        self._without_hold &= {refusal.uid for refusal in self._refusals.items.values()}
+        refusals = [refusal for uid, refusal in self._by_job(namespace).items() if uid not in self._without_hold]
+        jobs = []
+        for refusal in refusals[-JOBS_READ:]:
+            job = KubeJob(await self._api.get(refusal.job) or {})
+            if job.uid != refusal.uid or job.outcome or Annotation.HOLD_UNTIL not in job.template.annotations:
+                self._without_hold.add(refusal.uid)
+            elif _lacks_pods(job):
+                jobs.append((job, refusal.text))
+        return jobs
+
+    def _by_job(self, namespace: str) -> dict[str, _Refusal]:
+        return {refusal.uid: refusal for key, refusal in self._refusals.items.items() if key.namespace == namespace}
+
     async def _look(self, namespace: str) -> list[Obstacle]:
-        refusals = {each.uid: each for key, each in self._refusals.items.items() if key.namespace == namespace}
         found = []
-        for each in [*refusals.values()][-JOBS_READ:]:
+        for each in [*self._by_job(namespace).values()][-JOBS_READ:]:
             job = KubeJob(await self._api.get(each.job) or {})
             if job.body and job.uid == each.uid and _lacks_pods(job):
                 found.append(Obstacle(each.job.id, each.text, _owed_by(job.body)))
         if not found:
             return []
         pods, _ = await self._api.snapshot(Scope("Pod", namespace), Pod.of)
-        others = tuple(sorted(pod.key.name for pod in pods if _will_end(pod))[:OTHERS_LISTED])
+        others = tuple(sorted(pod.key.name for pod in pods if will_end(pod))[:OTHERS_LISTED])
         return [each._replace(others=others) for each in found]
 
 
@@ -110,7 +131,7 @@ def _owed_by(job: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(sorted({step.ref.parent.id for step in steps}))
 
 
-def _will_end(pod: Pod) -> bool:
-    """Tell if a pod counts in the quota, and ends by itself unless its program waits."""
+def will_end(pod: Pod) -> bool:
+    """Tell if a pod takes up room, and ends by itself unless its program waits."""
     is_waiting = pod.phase == "Pending" and not pod.annotations.keys().isdisjoint(WAITS.values())
     return not pod.ended and (pod.deleting or (pod.can_fail and not is_waiting))

@@ -7,6 +7,7 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.pods.obstacles.refused_jobs import RefusedJobs
+from konductor_core.controller.pods.obstacles.shortages import Shortages
 from konductor_core.controller.pods.obstacles.stranded_pods import StrandedPods
 from konductor_core.controller.pods.obstacles.stuck_pods import StuckPods
 from konductor_core.controller.work_queue import WorkQueue
@@ -49,7 +50,8 @@ class Obstacles:
             self._work, workers=2, spacing=0.5, group=str, outages=(Unavailable, ApiUnavailable)
         )
         self._pods = StuckPods(view, api, store, notices, self._queue.add)
-        self._jobs = RefusedJobs(api, stalls, self._queue.add)
+        self._jobs = RefusedJobs(api, stalls, self._refused)
+        self._shortages = Shortages(view, api, store, notices, stalls, jobs=self._jobs)
         self._stranded = StrandedPods(view, nodes, self._queue.add)
         self._published: dict[str, tuple[list[Obstacle], float]] = {}
 
@@ -60,6 +62,11 @@ class Obstacles:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._jobs.run())
             tasks.create_task(self._queue.run())
+            tasks.create_task(self._shortages.run())
+
+    def _refused(self, namespace: str) -> None:
+        self._queue.add(namespace)
+        self._shortages.queue.add(namespace)
 
     async def _work(self, namespace: str) -> float | None:
         found = [*await self._jobs.check(namespace), *await self._pods.check(namespace)]

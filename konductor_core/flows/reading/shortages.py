@@ -1,0 +1,67 @@
+"""Holds whose next pod lacks room. The controller leaves a note in their locks' namespace for `koncli explain`."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.errors import Unreadable
+from konductor_core.flows.protocol.steps import Command, Flow
+from konductor_core.flows.protocol.unreadable import MISREAD
+from konductor_core.flows.reading.obstacles import MOST, printable
+from konductor_core.storage import keys as layout
+from konductor_core.values.durations import WAITER_TTL
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+__all__ = ["Occupant", "Shortage", "publish", "read"]
+
+
+class Occupant(NamedTuple):
+    """A pod that takes up room while its `holder` waits for a lock."""
+
+    holder: str
+    namespace: str
+    pod: str
+    job: str = ""
+
+
+class Shortage(NamedTuple):
+    """The hold `holder` has a pod that cannot be scheduled or, if it `is_quota`, a Job whose pods are refused.
+
+    `name` is that pod or Job, and `text` has the reason that Kubernetes gives. The `occupants` have the room and wait
+    for the hold's lock, which is a deadlock.
+    """
+
+    holder: str
+    name: str
+    text: str
+    is_quota: bool = False
+    occupants: tuple[Occupant, ...] = ()
+
+
+def publish(namespace: str, shortages: Sequence[Shortage]) -> Flow[None]:
+    """Replace the shortages of a namespace. They vanish after a minute, unless they are published again."""
+    key, rows = layout.shortages(namespace), []
+    for shortage in shortages[:MOST]:
+        occupants = [occupant._asdict() for occupant in shortage.occupants]
+        rows.append(shortage._asdict() | {"text": printable(shortage.text), "occupants": occupants})
+    yield Command(("SET", key, json.dumps(rows), "PX", WAITER_TTL) if rows else ("UNLINK", key))
+
+
+def read(namespace: str) -> Flow[tuple[Shortage, ...]]:
+    """Read the shortages of a namespace. Any pod may write there, so a malformed note counts as none."""
+    try:
+        stored = yield Command(("GET", layout.shortages(namespace)))
+    except Unreadable:
+        return ()
+    shortages = []
+    try:
+        for row in json.loads(stored or "[]")[:MOST]:
+            holder, name, text = (printable(row[field]) for field in ("holder", "name", "text"))
+            occupants = [Occupant(*(printable(pod[field]) for field in Occupant._fields)) for pod in row["occupants"]]
+            shortages.append(Shortage(holder, name, text, bool(row["is_quota"]), tuple(occupants)))
+    except MISREAD:
+        return ()
+    return tuple(shortages)

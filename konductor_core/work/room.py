@@ -1,0 +1,96 @@
+"""Estimates whether a pod has room on a node. Pure.
+
+It knows node selectors and affinities, taints, requests, host ports, and anti-affinity within the node. The scheduler
+knows more, such as volumes, so what rests on this estimate is only likely.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.values.quantities import milli
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from konductor_core.values.kube_objects import KubeObject, KubePod
+    from konductor_core.values.shapes import Json
+
+__all__ = ["has_room"]
+
+_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+def has_room(pod: KubePod, node: KubeObject, others: Sequence[KubePod]) -> bool:
+    """Tell if a pod could run on a node beside these pods. Raises `InvalidInput` for an odd quantity."""
+    if not _may_use(pod, node):
+        return False
+    free = _amounts(node.status.get("allocatable"))
+    for other in others:
+        if _avoids(pod, other) or _avoids(other, pod) or _host_ports(pod) & _host_ports(other):
+            return False
+        free.subtract(_requests(other))
+    return all(amount <= free[resource] for resource, amount in _requests(pod).items())
+
+
+def _may_use(pod: KubePod, node: KubeObject) -> bool:
+    for taint in node.spec.get("taints") or ():
+        is_tolerated = any(_tolerates(toleration, taint) for toleration in pod.spec.get("tolerations") or ())
+        if taint["effect"] != "PreferNoSchedule" and not is_tolerated:
+            return False
+    terms = _affinity(pod, "nodeAffinity").get(_REQUIRED, {}).get("nodeSelectorTerms")
+    if terms and not any(_selects(term, node.labels) for term in terms):
+        return False
+    return _selects({"matchLabels": pod.spec.get("nodeSelector")}, node.labels)
+
+
+def _tolerates(toleration: Json, taint: Json) -> bool:
+    if any(toleration.get(field) and toleration[field] != taint[field] for field in ("key", "effect")):
+        return False
+    return bool(toleration.get("operator") == "Exists" or toleration.get("value") == taint.get("value"))
+
+
+def _avoids(pod: KubePod, other: KubePod) -> bool:
+    for term in _affinity(pod, "podAntiAffinity").get(_REQUIRED, ()):
+        is_in_scope = "namespaceSelector" in term or other.namespace in term.get("namespaces", [pod.namespace])
+        if is_in_scope and "labelSelector" in term and _selects(term["labelSelector"], other.labels):
+            return True
+    return False
+
+
+def _affinity(pod: KubePod, kind: str) -> Json:
+    return (pod.spec.get("affinity") or {}).get(kind) or {}
+
+
+def _selects(selector: Json, labels: Mapping[str, str]) -> bool:
+    for rule in selector.get("matchExpressions") or ():
+        exists, is_listed = rule["key"] in labels, labels.get(rule["key"]) in rule.get("values", ())
+        if not {"In": is_listed, "NotIn": not is_listed, "DoesNotExist": not exists}.get(rule["operator"], exists):
+            return False
+    return all(labels.get(name) == value for name, value in (selector.get("matchLabels") or {}).items())
+
+
+def _host_ports(pod: KubePod) -> set[tuple[str, int]]:
+    ports = [port for container in pod.app_containers for port in container.get("ports") or ()]
+    return {(port.get("protocol", "TCP"), port["hostPort"]) for port in ports if port.get("hostPort")}
+
+
+def _requests(pod: KubePod) -> Counter[str]:
+    """Return the most that a pod's containers request at a time. Sidecars run beside all later containers."""
+    running, peak = _amounts({"pods": "1"}), _requested_by(pod.spec)
+    for container in pod.init_containers:
+        peak |= running + _requested_by(container)
+        if container.get("restartPolicy") == "Always":
+            running += _requested_by(container)
+    for container in pod.app_containers:
+        running += _requested_by(container)
+    return (peak | running) + _amounts(pod.spec.get("overhead"))
+
+
+def _requested_by(spec: Json) -> Counter[str]:
+    return _amounts((spec.get("resources") or {}).get("requests"))
+
+
+def _amounts(quantities: Json | None) -> Counter[str]:
+    return Counter({name: milli(str(text), name, may_be_zero=True) for name, text in (quantities or {}).items()})
