@@ -140,7 +140,7 @@ _AMOUNTS = {Kind.SEMAPHORE: ["PERMITS"], Kind.RWMUTEX: ["MODE"]}
 
 
 def holder_tables(status: PermitStatus, out: Output) -> list[str]:
-    """Return the tables of holders, waiters and namespaces, each only if there are any."""
+    """Return the tables of holders, waiters, holds and namespaces, each only if there are any."""
     amounts = _AMOUNTS.get(status.kind, [])
 
     def amount(each: Holder | Waiter) -> list[str]:
@@ -169,8 +169,22 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
             "holders",
         ),
         *listed(out, ["POSITION", "WAITER", *amounts, "PRIORITY", "SINCE"], waiters, status.waiting, "waiters"),
+        *_hold_tables(status, out),
         *_namespace_tables(status, out),
     ]
+
+
+def _hold_tables(status: PermitStatus, out: Output) -> list[str]:
+    """Return the table of the holds whose runs are unfinished. A keyed object lists those of all its keys."""
+    lock = ["LOCK"] if status.spec.keyed and not status.key else []
+    rows = []
+    for hold in status.holds:
+        if not hold.is_done:
+            state = f"{hold.state} ({hold.outcome})" if hold.outcome else hold.state
+            replacing = ",".join([pod.name for pod in hold.pods if pod.state == "replacing"][:3])
+            cells = [hold.holder, *([hold.lock] if lock else ()), state, hold.run, ago(status, hold.since_ms)]
+            rows.append([one_line(cell) or "-" for cell in (*cells, replacing, hold.overtaken_by)])
+    return listed(out, ["HOLD", *lock, "STATE", "RUN", "SINCE", "REPLACEMENTS", "OVERTAKEN-BY"], rows, len(rows), "")
 
 
 def _of_members(lease: Holder, field: str) -> str:

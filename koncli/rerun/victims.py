@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import Failed, Superseded, WaitTimeout
+from konductor_core.explain.live.graph import would_supersede
 from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
 from konductor_core.values import legacy
@@ -108,10 +109,10 @@ def _is_overtaken(job: PipelineJob, mutex: Status | None) -> bool:
 
     This foresees `newest.supersedes` of Lua. tests/scripts/test_newest_wins.py keeps the two equal.
     """
-    if not isinstance(mutex, MutexStatus) or mutex.spec.on_conflict not in {"KeepNewest", "Replace"}:
+    if not isinstance(mutex, MutexStatus):
         return False
     moment = scheduled_time(job.metadata, job.cron_job)
-    return not isinstance(moment, str) and 0 < int(moment.timestamp()) < (mutex.newest_ms or 0) // 1000
+    return not isinstance(moment, str) and would_supersede(mutex, int(moment.timestamp()) * 1000)
 
 
 def _last_failed_pods(pods: Sequence[KubePod]) -> list[KubePod]:

@@ -37,6 +37,28 @@ class Failure(Named, Model):
     """True if the `onConflict` of a mutex has ended it."""
     short_reason: str = field(default="", compare=False, metadata=internal())
     """The reason without the end of its Job, where that only follows from the pod's failure."""
+    job_state: str = field(default="", metadata=internal())
+    """`deleted` or `complete`; empty for any other Job."""
+    job_time_ms: int = field(default=0, compare=False, metadata=internal())
+    """The time by which `onConflict` dates its Job, or 0."""
+    locks: str = field(default="", compare=False, metadata=internal())
+    """The objects that its annotations acquire, separated by spaces; behind their namespace, if that is a host."""
+    hold: str = field(default="", compare=False, metadata=internal())
+    """The holder of its hold, as its own namespace knows it."""
+    step: str = field(default="", compare=False, metadata=internal())
+    """Its name among the steps of that hold."""
+
+    @property
+    def needs_manifest(self) -> bool:
+        """True if `koncli rerun` does not start its Job: that is complete, or deleted and has no CronJob."""
+        return self.job_state == "complete" or (self.job_state == "deleted" and not self.cron_job)
+
+    @property
+    def manual_repair(self) -> str:
+        """What starts a Job again that `needs_manifest`."""
+        if self.job_state == "deleted":
+            return f"apply the manifest of job/{self.job} again"
+        return f"delete job/{self.job}, and {'then rerun it' if self.cron_job else 'apply its manifest again'}"
 
     @property
     def summary(self) -> str:
@@ -51,8 +73,8 @@ class Failure(Named, Model):
         return command_line("kubectl", "-n", namespace, "logs", f"pod/{self.pod}", *container)
 
     def rerun_command(self, namespace: str) -> str:
-        """Return the command that runs its Job again; nothing without a Job, or if that was superseded."""
-        is_due = self.job and not self.is_superseded
+        """Return the command that runs its Job again; nothing if `koncli rerun` would not."""
+        is_due = self.job and not self.is_superseded and not self.needs_manifest
         return command_line("koncli", "rerun", f"job/{self.job}", "-n", namespace) if is_due else ""
 
     def sentence(self, namespace: str) -> str:
@@ -61,6 +83,8 @@ class Failure(Named, Model):
             explain = command_line("koncli", "explain", self.job or self.shown, "-n", namespace)
             return f"{self.shown} has failed in its wait for {self.waited_for} (to find the cause: {explain})"
         commands = {"logs": self.logs_command(namespace), "run it again": self.rerun_command(namespace)}
+        if self.needs_manifest and not self.is_superseded:
+            commands["run it again"] = self.manual_repair
         return f"{self.summary} ({'; '.join(f'{what}: {how}' for what, how in commands.items() if how)})"
 
 

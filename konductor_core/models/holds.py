@@ -85,6 +85,11 @@ class Hold(Model):
         default=False, metadata=flag("True if it has had pods that are not listed.", sparse=True) | restored()
     )
 
+    @property
+    def is_done(self) -> bool:
+        """True if it has finished, and has left no run to continue."""
+        return self.state == "finished" and self.outcome != "Failed"
+
     def admits(self, step: str) -> bool:
         """Tell if a step of the run may take the lock again, as far as other holders are concerned.
 

@@ -70,6 +70,8 @@ class Attempt:
 
     With `stops_on_loss`, Konductor stops the pod when it has `lost_lease`. Whether its keeper has done that is only
     known when the keeper has ended; until then the pod `awaits_keeper`.
+
+    Its annotations acquire `locks`, perhaps for the `hold` with this holder. No arrival depends on these.
     """
 
     namespace: str
@@ -78,6 +80,8 @@ class Attempt:
     targets: tuple[ArrivalTarget, ...]
     awaited: tuple[str, ...] = ()
     called_waits: tuple[str, ...] = ()
+    locks: tuple[str, ...] = field(default=(), compare=False)
+    hold: str = field(default="", compare=False)
     run: str = ""
     job: str = ""
     job_uid: str = ""
@@ -193,6 +197,8 @@ class Attempt:
             targets=targets,
             awaited=tuple(wait.id for wait in asked.waits),
             called_waits=tuple(step.ref.id for step in called(pod.spec, pod.namespace) if step.verb == "wait"),
+            locks=tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in asked.acquires),
+            hold=asked.hold_holder(pod.job.name, pod.job.uid) if pod.job.uid or asked.hold_until != "job" else "",
             run=asked.run,
             job=pod.job.name,
             job_uid=pod.job.uid,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
@@ -34,7 +34,7 @@ class Job:
 
     `completed` and `failed` are the indexes in its status, and `kept` those that `koncli rerun` does not repeat.
     `counted` has the uids of pods without an index that it was seen to count as successes. It `is_controlled` if a
-    controller other than a CronJob owns it, which may repair a failure.
+    controller other than a CronJob owns it, which may repair a failure. `onConflict` dates it by `time_ms`.
 
     `templates` has the pod that it would make, for participants of which no pod is known. With `by_index`, its pods
     differ in their arrivals, and it has one for each index.
@@ -58,6 +58,7 @@ class Job:
     outcome: str = ""
     reason: str = ""
     created_ms: int = 0
+    time_ms: int = field(default=0, compare=False)
     ended_ms: int = 0
     templates: tuple[Attempt, ...] = ()
     has_deletion_timestamp: bool = False
@@ -118,6 +119,7 @@ class Job:
         metadata, spec, status = job.metadata, job.spec, job.status
         known = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
         by_index, templates = _templates(json.dumps({"metadata": known, "spec": spec}))
+        moment = scheduled_time(metadata, None)
         return cls(
             namespace=job.namespace,
             name=metadata["name"],
@@ -137,6 +139,7 @@ class Job:
             outcome=job.outcome,
             reason=job.reason,
             created_ms=job.created_ms,
+            time_ms=0 if isinstance(moment, str) else int(moment.timestamp()) * 1000,
             ended_ms=job.ended_ms,
             templates=templates,
             has_deletion_timestamp=job.is_deleting,

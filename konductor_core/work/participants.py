@@ -151,6 +151,9 @@ class EntryGroup:
             exit_code=pod.exit.code,
             is_superseded=pod.stopped == SUPERSEDED or pod.exit[:2] == (ACQUIRER, Superseded.exit_code),
             waited_for=" ".join(pod.failed_waits(is_past_deadline=bool(job and job.reason == "DeadlineExceeded"))),
+            locks=" ".join(pod.locks),
+            hold=pod.hold,
+            step=(pod.work or job.work) if job else (pod.given or pod.work),
         )
         if job is None:
             return failure
@@ -161,6 +164,8 @@ class EntryGroup:
             short_reason=pod.why if job.outcome == "Failed" and not pod.is_false_success else "",
             lost=lost,
             job=job.name,
+            job_state="deleted" if job.gone else "complete" if job.outcome == "Complete" else "",
+            job_time_ms=job.time_ms,
             cron_job=job.cron_job,
             scheduled=job.scheduled,
         )

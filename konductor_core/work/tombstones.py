@@ -45,6 +45,9 @@ _LATER_FIELDS: Final = {
         "is_suspended",
     ),
 }
+OPTIONAL: Final = "optional"
+"""The key of the data with the fields that 0.2.0 would refuse in `MORE`. Readers ignore unknown ones here."""
+_OPTIONAL_FIELDS: Final = ("hold", "locks", "time_ms")
 MAX_TEMPLATES: Final = 100
 
 
@@ -63,6 +66,8 @@ class Tombstone(NamedTuple):
         try:
             fields = json.loads(data.get("job") or data["pod"]) | json.loads(data.get(MORE, "{}"))
             deleted = _job(fields, config_map.created_ms) if "job" in data else _attempt(fields)
+            if OPTIONAL in data:
+                deleted = _with_optional(deleted, json.loads(data[OPTIONAL]))
         except (LookupError, TypeError, ValueError):
             deleted = None
         return cls(config_map.ref("ConfigMap"), config_map.uid, deleted, weight_of(data))
@@ -89,7 +94,23 @@ def data_of(deleted: Attempt | Job) -> dict[str, str]:
     else:
         fields = _fields_of(deleted)
     more = {name: fields.pop(name) for name in _LATER_FIELDS[type(deleted)]}
-    return {deleted.key.kind.lower(): json.dumps(fields), MORE: json.dumps(more)}
+    optional = _pop_optional(fields) | {"templates": list(map(_pop_optional, more.get("templates", ())))}
+    return {deleted.key.kind.lower(): json.dumps(fields), MORE: json.dumps(more), OPTIONAL: json.dumps(optional)}
+
+
+def _pop_optional(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: fields.pop(name) for name in _OPTIONAL_FIELDS if name in fields}
+
+
+def _with_optional(deleted: Attempt | Job, optional: dict[str, Any]) -> Attempt | Job:
+    if isinstance(deleted, Attempt):
+        return _with_locks(deleted, optional)
+    templates = tuple(map(_with_locks, deleted.templates, optional["templates"]))
+    return replace(deleted, time_ms=optional["time_ms"], templates=templates)
+
+
+def _with_locks(pod: Attempt, optional: dict[str, Any]) -> Attempt:
+    return replace(pod, hold=optional["hold"], locks=tuple(optional["locks"]))
 
 
 def _fields_of(pod: Attempt) -> dict[str, Any]:

@@ -197,8 +197,11 @@ class Blockers:
 
     def _of_failed(self, work: FailedWork) -> list[Node]:
         ref, name, failure = work
-        if awaited := [Closed(ref) for ref in self._awaited_by(work) if self._is_closed(ref)]:
-            return [*awaited]
+        awaited = [*filter(self._is_closed, self._awaited_by(work))]
+        if failure and (hold := self.graphs[ref.namespace].interruption_of(failure)) and hold.state != "waiting":
+            awaited = [latch for latch in awaited if Kind(latch.kind).opens]  # a free lock would have refused it, too
+        if awaited:
+            return [*map(Closed, awaited)]
         return [self._root("failed", ref.namespace, failure.job or name, work)] if failure else []
 
     def _awaited_by(self, work: FailedWork) -> Iterator[ObjectRef]:
@@ -255,8 +258,21 @@ class Blockers:
         names = [_located(graph.namespace, name) for name in {held.holder, held.root, held.actor, *held.pods, *pods}]
         obstacles = [self._hindered(*found) for name in names for found in self._obstacles.get(name, ())]
         waits = [wait for name in sorted(names) for wait in self._named.get(name, ()) if wait.ref != held.ref]
-        barrier = graph.barrier_of(held)
-        return [*obstacles] or [*waits, *([Closed(barrier.ref)] if barrier else ())]
+        return [*obstacles] or [*waits, *self._of_hold(held)]
+
+    def _of_hold(self, held: Held) -> list[Node]:
+        """Return the failed steps of a hold, and its barrier unless a step that fails or works says more."""
+        namespace, holder = _located(held.ref.namespace, held.holder)
+        home = self.graphs.get(namespace)
+        if home is None or (barrier := home.barrier_of(held)) is None:
+            return []
+        nodes: list[Node] = []
+        for ref in () if held.lease.members else home.failed:
+            steps = [failure for failure in failures(home.statuses[ref]) if failure.hold == holder]
+            nodes += [FailedWork(ref, failure.shown, failure) for failure in steps]
+        if barrier.missing or barrier.failures or not (nodes or held.lease.members):
+            nodes.append(Closed(barrier.ref))
+        return nodes
 
     def _of_work(self, namespace: str, *names: str) -> list[Node]:
         """Return what keeps a Job, an index or a pod from its work; nothing if it works."""

@@ -85,7 +85,7 @@ class Cause(Model):
         yield from (("Cause", self.text), ("Blocks", self.blocked(now_ms)))
         for remedy in self.remedies if is_whole else self.remedies[:COMMANDS_SHOWN]:
             yield remedy.type.capitalize(), remedy.command or remedy.text
-            if remedy.risk or (is_whole and remedy.command):
+            if remedy.risk or remedy.is_partial or (is_whole and remedy.command):
                 yield "", remedy.description
 
 
@@ -176,7 +176,9 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
         case Obstacle():
             return ("" if first.is_quota else "Pod ") + sentences.hindered(first._replace(who=root.name))
         case FailedWork():
-            return sentences.failed([work.failure for work in evidence])
+            return sentences.failed(
+                [work.failure for work in evidence], first.failure and graph.interruption_of(first.failure)
+            )
         case Shortage():
             return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
     return _described_object(graph, root, first, others)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.explain.live import sentences
 from konductor_core.explain.live.graph import counted_as, outstanding, unmet
+from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model, count, moment, text
 from konductor_core.models.gate import GateStatus
@@ -205,6 +206,7 @@ class Chain:
             expires_ms=lease.expires_ms,
         )
         self.obstacles([held.actor, *held.pods], depth + 1)
+        self._record(held, depth + 1)
         if shortage := self._graph.shortages.get(held.holder):
             self._add(depth + 1, "note", sentences.without_room(shortage), holder=held.holder)
         if barrier := self._graph.barrier_of(held):
@@ -213,6 +215,17 @@ class Chain:
             self._reasons(barrier.ref, depth + 2)
         for pod in [pod for pod in self._graph.members_of(held) if self._graph.waits_of(pod)][:HOLDERS_SHOWN]:
             self._follow(pod, depth + 1)
+
+    def _record(self, held: Held, depth: int) -> None:
+        """Name the run and the steps of a hold, and the pods that wait to replace others."""
+        for hold in self._graph.holds if held.lease.hold else ():
+            if (hold.holder, hold.lock) != (held.holder, held.ref.id):
+                continue
+            if hold.run and (steps := [step.name for step in hold.steps if step.name]):
+                text = printable(f"the steps of run {hold.run} so far: {sentences.named(steps)}")
+                self._add(depth, "note", text, holder=held.holder)
+            for pod in [pod for pod in hold.pods if pod.state == "replacing"][:WAITERS_SHOWN]:
+                self._add(depth, "note", sentences.replacing(hold, pod), holder=held.holder)
 
     def _follow(self, name: str, depth: int) -> None:
         """Follow the waits of a name. If it was followed before, only mention them."""

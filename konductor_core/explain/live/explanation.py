@@ -12,13 +12,13 @@ from konductor_core.errors import NotFound, did_you_mean, quoted
 from konductor_core.explain.live.blockers import Closed, FailedWork
 from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.causes import Cause, Diagnosis
-from konductor_core.explain.live.chain import Chain, Link
+from konductor_core.explain.live.chain import HOLDERS_SHOWN, Chain, Link
 from konductor_core.explain.live.deadlock import Deadlock, find_deadlock
 from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused
-from konductor_core.explain.live.sentences import deadlocked, elsewhere, standing, taking_part
+from konductor_core.explain.live.sentences import deadlocked, elsewhere, recorded, replacing, standing, taking_part
 from konductor_core.flows.reading.scenes import named_object
 from konductor_core.values.durations import rfc3339
-from konductor_core.values.guests import holder_in
+from konductor_core.values.guests import holder_in, split_guest
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import Node
@@ -147,18 +147,18 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
         name = holder_in(host.namespace, graph.namespace, what)
         if not is_holder and (shared := ref_of(what, host.namespace)) in host.refs():
             found.append(_Subject(host, what, shared))
-        elif name in host.names():
+        elif name in host.names() or host.holds_with(name):
             found.append(_Subject(host, name, None))
     is_shared = bool(found)
     with suppress(*[NotFound] * is_shared):
         found.insert(0, _Subject(graph, what, ref, may_be_guest=not is_holder))
-    found.sort(key=lambda subject: not subject.waits)
+    found.sort(key=lambda subject: not subject.is_waiting)
     causes = Diagnosis(graph).causes(node for subject in found for node in (*subject.waits, *subject.failed))
     deadlocks = [*(find_deadlock(subject.graph, subject.waits) for subject in found), *(c.deadlock for c in causes)]
     return Explanation(
         subject=ref.id if ref else what,
         namespace=graph.namespace,
-        waiting=bool(found[0].waits),
+        waiting=found[0].is_waiting,
         chain=tuple(_placed(link, s.graph.namespace) if is_shared else link for s in found for link in s.chain.links),
         deadlock=next(filter(None, deadlocks), None),
         causes=causes,
@@ -175,6 +175,7 @@ class _Subject:
         self.graph, self.chain = graph, Chain(graph)
         self.waits: list[Wait] = []
         self.failed: list[Node] = []
+        self._is_replacing = False
         if ref is not None and ref in graph.refs():
             refs = [each for each in graph.refs() if ref in {each, each.parent}]
             self.waits = [wait for each in refs for wait in graph.waiting_for(each)]
@@ -192,14 +193,34 @@ class _Subject:
             self.failed += (held for held in graph.held_by(holder) if held.lease.hold)
         self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))
         if not holders:
-            self._note_parts(what, ref)
+            self._note_holds(what)
+            if not self._is_replacing:
+                self._note_parts(what, ref)
+
+    @property
+    def is_waiting(self) -> bool:
+        """True if it has waits, or is a replacement, which stands in no queue."""
+        return bool(self.waits) or self._is_replacing
+
+    def _note_holds(self, what: str) -> None:
+        """Note the holds whose records have a name that neither holds nor queues."""
+        for hold in self.graph.holds_with(what)[:HOLDERS_SHOWN]:
+            leases = self.graph.held_by(hold.holder)
+            pods = [pod for pod in hold.pods if (pod.name, pod.state) == (split_guest(what)[1], "replacing")]
+            if pods:
+                self._is_replacing = True
+                self.chain.note(replacing(hold, pods[0]), what)
+                self.failed += (Closed(held.ref) for held in leases)
+            else:
+                self.chain.note(recorded(hold), what)
+                self.failed += leases
 
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
         """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
         graph, parts = self.graph, self.graph.parts_of(what)
         failed = {at: pod for pod, at in graph.failed_waits.items() if what in {pod, *graph.origins.names(pod)}}
         hindered = [who for who in graph.obstacles if who in {what, f"job/{what}"} or what in graph.origins.names(who)]
-        if not self.chain.obstacles(hindered, 0) and not parts and not failed:
+        if not self.chain.obstacles(hindered, 0) and not (parts or failed or self.chain.links):
             raise _unknown(graph, what, ref)
         for at, pod in sorted(failed.items()):
             self.chain.note(f"{what} has waited for {at.id}, and {standing(graph, at)}", what)

@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.scenes import NamespaceSnapshot
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.models import Check, Holder, Listener, Status, Waiter
+    from konductor_core.models import Check, Holder, Listener, MutexStatus, Status, Waiter
+    from konductor_core.models.holds import Hold
     from konductor_core.models.objects import Named
 
 __all__ = [
@@ -44,6 +45,7 @@ __all__ = [
     "outstanding",
     "resumes_by_itself",
     "unmet",
+    "would_supersede",
 ]
 
 CONFIRMATION_MS: Final = 1_000
@@ -149,6 +151,7 @@ class WaitGraph:
         self.queues: dict[ObjectRef, list[Wait]] = {}
         self.listeners: dict[ObjectRef, list[Wait]] = {}
         self.caps: dict[ObjectRef, Cap] = {}
+        self.holds: list[Hold] = []
         for ref, status in self.statuses.items():
             self._add(ref, status)
         for ref, queue in scene.awaited.waiters.items():
@@ -238,12 +241,37 @@ class WaitGraph:
             return status
         return None
 
+    def records_of(self, holder: str) -> list[Hold]:
+        """Return the records of a hold of this namespace, one for each lock, also those in its hosts."""
+        records = []
+        for graph in (self, *self.hosts) if holder else ():
+            name = holder_in(graph.namespace, self.namespace, holder)
+            records += [hold for hold in graph.holds if hold.holder == name]
+        return records
+
+    def interruption_of(self, failure: Failure) -> Hold | None:
+        """Return the record of a lock that the hold of a failure has lost, or that another holder has had since."""
+        records = self.records_of(failure.hold)
+        overtaken = [hold for hold in records if hold.overtaken_by and hold.state != "superseded"]
+        return next(iter(overtaken or [hold for hold in records if hold.state == "lost"]), None)
+
+    def holds_with(self, name: str) -> list[Hold]:
+        """Return the records in which a name is the holder, a step or a pod, except those of holds that are done."""
+        records = []
+        for hold in self.holds:
+            guest, holder = split_guest(hold.holder)
+            names = {holder, *(pod.name for pod in hold.pods), *(step.job or step.name for step in hold.steps)}
+            if not hold.is_done and name in {_from(guest, own) for own in names}:
+                records.append(hold)
+        return records
+
     def _add(self, ref: ObjectRef, status: Status) -> None:
         if isinstance(status, PermitStatus):
             self.held[ref] = [
                 Held(ref, lease, any(user.uid in self._unknown_pods for user in lease.users))
                 for lease in status.holders
             ]
+            self.holds += status.holds
             self._queue(ref, status.waiters)
             if isinstance(status, SemaphoreStatus) and status.spec.permits and (cap := cap_of(status)):
                 self.caps[ref] = Cap(status, cap)
@@ -477,6 +505,12 @@ def fits(status: PermitStatus, permits: int, in_use: int | None = None) -> bool:
 def resumes_by_itself(status: Status) -> bool:
     """Tell if a paused object grants again without help."""
     return isinstance(status, PermitStatus) and bool(status.pause and status.pause.until_ms and terms(status).permits)
+
+
+def would_supersede(mutex: MutexStatus, time_ms: int) -> bool:
+    """Tell if a mutex has seen a request of a later second than a Job's, and would end that Job for it."""
+    is_newest_wins = mutex.spec.on_conflict in {"KeepNewest", "Replace"}
+    return is_newest_wins and 0 < time_ms // 1000 < (mutex.newest_ms or 0) // 1000
 
 
 def is_lock(kind: str) -> bool:

@@ -7,12 +7,22 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
 from konductor_core.errors import did_you_mean
-from konductor_core.explain.live.graph import Wait, unmet
-from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
-from konductor_core.models.base import Model
+from konductor_core.explain.live.blockers import FailedWork
+from konductor_core.explain.live.graph import Wait, unmet, would_supersede
+from konductor_core.models import (
+    BarrierStatus,
+    GateStatus,
+    MutexStatus,
+    OnceStatus,
+    PermitStatus,
+    SemaphoreStatus,
+    WaitGroupStatus,
+)
+from konductor_core.models.base import Model, internal
 from konductor_core.models.base import text as text_shape
 from konductor_core.models.failures import command_line
 from konductor_core.values.guests import holder_in, split_guest
+from konductor_core.values.holds import HoldEnd, rerun_command
 from konductor_core.values.identity import Kind
 from konductor_core.values.legacy import ABSENT, observed_state
 from konductor_core.values.names import join_key
@@ -20,11 +30,12 @@ from konductor_core.values.names import join_key
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from konductor_core.explain.live.blockers import FailedWork, Node, Root
+    from konductor_core.explain.live.blockers import Node, Root
     from konductor_core.explain.live.deadlock import Deadlock
     from konductor_core.explain.live.graph import Held, WaitGraph
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.models import Status
+    from konductor_core.models import Failure, Status
+    from konductor_core.models.holds import Hold
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Remedy", "making_room", "recovery", "remedies_of"]
@@ -57,6 +68,8 @@ class Remedy(Model):
     command: str = field(default="", metadata=text_shape("The command that does it.", sparse=True))
     type: RemedyType = field(default="repair", metadata=text_shape("The type: logs, inspect, repair or override."))
     risk: str = field(default="", metadata=text_shape("What may go wrong.", sparse=True))
+    is_partial: bool = field(default=False, metadata=internal())
+    """True if the command is only the first part of the action."""
 
     @property
     def rank(self) -> int:
@@ -100,6 +113,7 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield Remedy("see whether pods with this key run", _kubectl(namespace, "get", "pods"), "inspect")
         case _:
             yield from _of_object(graph, first.ref)
+            yield from _of_idle_hold(graph, first.ref)
 
 
 def recovery(graph: WaitGraph, failed: Sequence[FailedWork], statuses: Iterable[Status]) -> list[Remedy]:
@@ -115,17 +129,88 @@ def _reopen_command(ref: ObjectRef) -> str:
 
 
 def _rerun(graph: WaitGraph, work: FailedWork) -> Remedy:
-    ref, origin = work.ref, graph.origins.of(work.name)
-    job = work.failure.job if work.failure else origin.name
-    if work.failure and work.failure.is_superseded:
-        return Remedy("end the Jobs that still wait for it: a newer run has taken over")
-    if not job or (origin.kind != "Job" and not work.failure):
-        reopen = _reopen_command(ref) if not work.failure else ""
-        return Remedy(f"once the cause is fixed, start {work.name} again; it has no Job", reopen)
-    is_run = work.failure and work.failure.cron_job and ref.key and not ref.key.startswith("-")
-    what = ("--run", ref.key) if is_run else (f"job/{job}",)
+    """Return the step that starts failed work again. It names `koncli rerun` only in a form that this accepts."""
+    ref, name, failure = work
+    if failure is None:
+        if (origin := graph.origins.of(name)).kind == "Job":
+            return _running_again(origin.name, ref.namespace)
+        return Remedy(f"once the cause is fixed, start {name} again; it has no Job", _reopen_command(ref))
+    end = HoldEnd.of(failure.hold, ref.namespace)
+    records = graph.records_of(failure.hold) if end and not end.uid else []  # a new Job has a new hold
+    if _is_superseded(graph, failure, records):
+        text = "end the Jobs that still wait for it: a newer run has taken over"
+        if end and any(hold.state == "active" for hold in records):
+            return Remedy(f"end its hold, and {text}", _giving_up(graph, end).command)
+        return Remedy(text)
+    repeating = _of_failed_job if failure.job else _of_failed_task
+    return repeating(graph, ref, failure, [hold for hold in records if _needs_restart(hold)])
+
+
+def _needs_restart(hold: Hold) -> bool:
+    return bool(hold.overtaken_by) or hold.state == "lost" or hold.outcome == "Failed"
+
+
+def _is_superseded(graph: WaitGraph, failure: Failure, records: Sequence[Hold]) -> bool:
+    """Tell if `onConflict` has ended some work, or would end its rerun, which is as old as the first attempt."""
+    if failure.is_superseded or any(hold.state == "superseded" for hold in records):
+        return True
+    for place in () if failure.needs_manifest else (graph, *graph.hosts):
+        for ref, mutex in place.statuses.items():
+            if isinstance(mutex, MutexStatus) and ref.relative_to(graph.namespace) in failure.locks.split():
+                # A run that begins again is as old as its first step.
+                starts = [hold.since_ms for hold in records if hold.overtaken_by and hold.holder != mutex.newest]
+                if would_supersede(mutex, min([failure.job_time_ms, *starts])):
+                    return True
+    return False
+
+
+def _of_failed_task(_graph: WaitGraph, ref: ObjectRef, failure: Failure, ended: Sequence[Hold]) -> Remedy:
+    """Return the repair of a pod without a Job. `ended` are the records of its hold that a rerun must start again."""
+    again = f"start {failure.shown} again; it has no Job"
+    if not ended:
+        return Remedy(f"once the cause is fixed, {again}")
+    command = rerun_command(failure.hold, ref.namespace)
+    if any(hold.overtaken_by for hold in ended):
+        command, again = f"{command} --from-start", "start all tasks of the run again, in their order"
+    return Remedy(f"once the cause is fixed, start the hold again, and then {again}", command, is_partial=True)
+
+
+def _of_failed_job(graph: WaitGraph, ref: ObjectRef, failure: Failure, ended: Sequence[Hold]) -> Remedy:
+    """Return the repair of a Job. `ended` are the records of its hold that a rerun must start again."""
+    job, namespace = failure.job, ref.namespace
+    if failure.needs_manifest and not (ended and failure.job_state == "complete"):
+        return _applying_again(graph, ref, failure, ended)
+    if failure.needs_manifest or any(_would_skip_work(hold, failure) for hold in ended):
+        command = command_line("koncli", "rerun", f"job/{job}", "--from-start", "-n", namespace)
+        return Remedy(f"once the cause is fixed, repeat the run of job/{job} from its first step", command)
+    is_run = failure.cron_job and not ref.key.startswith("-")
+    return _running_again(job, namespace, ref.key if is_run else "")
+
+
+def _would_skip_work(hold: Hold, failure: Failure) -> bool:
+    """Tell if a rerun of one Job would rely on steps or indexes from before another holder had the lock."""
+    steps = [step.name for step in hold.steps]
+    is_whole_run = steps == [failure.step] and failure.id == failure.step
+    return not hold.admits(failure.step) or (bool(hold.overtaken_by) and failure.step in steps and not is_whole_run)
+
+
+def _applying_again(graph: WaitGraph, ref: ObjectRef, failure: Failure, ended: Sequence[Hold]) -> Remedy:
+    """Return the repair of a Job that `needs_manifest`, with the command that must come before it."""
+    status, first, command = graph.statuses.get(ref), "", ""
+    if not all(hold.admits(failure.step) for hold in ended):
+        first, command = "repeat the earlier steps", f"{rerun_command(failure.hold, ref.namespace)} --from-start"
+    elif ended and not any(hold.overtaken_by for hold in ended):
+        first, command = "start the hold again", rerun_command(failure.hold, ref.namespace)
+    elif status and status.phase == "Failed":
+        first, command = f"let {ref.id} wait again", _reopen_command(ref)
+    steps = f"{first}, and then {failure.manual_repair}" if first else failure.manual_repair
+    return Remedy(f"once the cause is fixed, {steps}", command, is_partial=bool(command))
+
+
+def _running_again(job: str, namespace: str, run: str = "") -> Remedy:
+    what = ("--run", run) if run else (f"job/{job}",)
     text = f"once the cause is fixed, run job/{job} again, and what failed because of it"
-    return Remedy(text, command_line("koncli", "rerun", *what, "-n", ref.namespace))
+    return Remedy(text, command_line("koncli", "rerun", *what, "-n", namespace))
 
 
 def _of_quota(namespace: str, job: str) -> Iterator[Remedy]:
@@ -189,6 +274,9 @@ def _of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator
     if held.end and held.end.uid:
         command = _kubectl(namespace, "delete", "job", held.end.ref.name)
         yield Remedy(f"{when}end the Job, which ends its hold", command, risk="its unfinished work is lost")
+    elif held.end and not pods:
+        yield Remedy("see whether the next step of its run exists", _kubectl(namespace, "get", "jobs,pods"), "inspect")
+        yield _giving_up(graph, held.end)
     elif pods:
         origin = graph.origins.of(holder_in(graph.namespace, namespace, pods[0]))
         deployment = split_guest(origin.name)[1]
@@ -201,6 +289,22 @@ def _of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator
         words = ("fail", "--holder", held.holder) if held.ref.kind == Kind.ONCE else ("force-release", held.holder)
         risk = f"{held.holder} is not stopped, and may keep working beside the next holder"
         yield Remedy(f"if {held.holder} is gone, end its lease", _koncli(held.ref, *words), "override", risk)
+
+
+def _of_idle_hold(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
+    """Yield the way to end the holds that wait for a barrier to which no known work comes."""
+    for place in (graph, *graph.hosts):
+        for held in place.leases():
+            if held.end and (barrier := graph.barrier_of(held)) and barrier.ref == ref:
+                yield _giving_up(graph, held.end)
+
+
+def _giving_up(graph: WaitGraph, end: HoldEnd) -> Remedy:
+    parent = graph.statuses.get(end.ref.parent)
+    ref = parent.ref if parent and not parent.spec.keyed else end.ref
+    text = f"if the run will not go on, fail {ref.id}, which ends its hold"
+    risk = "the next holder finds the resource as the unfinished run has left it"
+    return Remedy(text, _koncli(ref, "fail", "--reason", "given up"), "override", risk)
 
 
 def _raising(graph: WaitGraph, waits: Iterable[Wait]) -> Iterator[Remedy]:
@@ -240,10 +344,10 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
             if isinstance(status, BarrierStatus) and not graph.maybe_missing(status):
                 yield Remedy("arrive for work that is done", _koncli(ref, "arrive", "ID"), "override", EARLY_START)
         case GateStatus() if status.phase != "Open":
-            yield from _of_gate(status)
+            yield from _of_gate(graph, status)
 
 
-def _of_gate(gate: GateStatus) -> Iterator[Remedy]:
+def _of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
     conditions = [] if gate.override else unmet(gate)
     for condition in sorted(conditions, key=lambda check: observed_state(check.message) != "Failed")[:1]:
         target, state = condition.ref, observed_state(condition.message)
@@ -251,8 +355,11 @@ def _of_gate(gate: GateStatus) -> Iterator[Remedy]:
             yield Remedy(f"create {target.id}, or correct its name in the gate")
         elif target.kind == "Job" and state == "Failed":
             yield Remedy(f"see why {target.id} has failed", _kubectl(target.namespace, "logs", target.id), "logs")
-            command = command_line("koncli", "rerun", target.id, "-n", target.namespace)
-            yield Remedy(f"once the cause is fixed, run {target.id} again, and what failed because of it", command)
+            if target.namespace == graph.namespace and (reports := graph.failures_of(target.name)):
+                ref, failure = reports[0]
+                yield _rerun(graph, FailedWork(ref, failure.shown, failure))
+            else:
+                yield _running_again(target.name, target.namespace)
         else:
             yield Remedy(f"see why {target.id} is not {condition.state}", _describe(target), "inspect")
     if gate.override == "Closed":

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, cast
 
 from konductor_core.explain.live.caps import cap_of, terms
 from konductor_core.explain.live.graph import is_lock, unmet
+from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import GateStatus
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Holder, Status
+    from konductor_core.models.holds import Hold, HoldPod
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
@@ -41,6 +43,8 @@ __all__ = [
     "named",
     "of_guest",
     "reason",
+    "recorded",
+    "replacing",
     "standing",
     "taking_part",
     "waiting",
@@ -218,6 +222,22 @@ def hindered(obstacle: Obstacle) -> str:
     return f"{obstacle.who} cannot {'create its pods' if obstacle.is_quota else 'start'}: {obstacle.text}"
 
 
+def recorded(hold: Hold) -> str:
+    """Describe the record of a hold: `the hold barrier/tested/v1 of run v1 has lost mutex/staging`."""
+    verbs = {"waiting": "waits for", "active": "has", "lost": "has lost", "superseded": "is superseded at"}
+    run = f" of run {hold.run}" if hold.run else ""
+    rival = f", and {hold.overtaken_by} has had it since" if hold.overtaken_by else ""
+    return printable(f"the hold {hold.holder}{run} {verbs.get(hold.state, 'has released')} {hold.lock}{rival}")
+
+
+def replacing(hold: Hold, pod: HoldPod) -> str:
+    """Describe the wait of a pod for an earlier attempt at its work."""
+    same_work = [other for other in hold.pods if (other.step, other.index) == (pod.step, pod.index)]
+    earlier = [other.name for other in same_work if other.state == "joined"]
+    who = f"{earlier[0]}, which it replaces," if len(earlier) == 1 else "an earlier pod of its hold"
+    return printable(f"{pod.name} waits for {hold.lock} until {who} has ended")
+
+
 def without_room(shortage: Shortage) -> str:
     """Describe why the next pod of a hold does not come."""
     why = f": {shortage.text}" if shortage.text else ""
@@ -226,7 +246,7 @@ def without_room(shortage: Shortage) -> str:
     return f"pod {shortage.name} cannot be scheduled{why}"
 
 
-def failed(failures: Sequence[Failure]) -> str:
+def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str:
     """Describe the failures of one Job or pod: `Job extract, index 2, failed: container main exited with code 7`."""
     first = failures[0]
     indexes = sorted({each.shown.removeprefix(f"{first.job}-") for each in failures if each.shown != first.job})
@@ -235,6 +255,8 @@ def failed(failures: Sequence[Failure]) -> str:
         who += f", {'indexes' if indexes[1:] else 'index'} {named(sorted(indexes, key=int))},"
     if first.is_superseded:
         return f"{who} was superseded, as the onConflict of its mutex asks"
+    if interruption:
+        return f"{who} failed: {first.short_reason or first.reason}; {recorded(interruption)}"
     waited = f" in its wait for {named(first.waited_for.split())}" if first.waited_for else ""
     return f"{who} failed{waited}: {first.short_reason or first.reason}"
 

@@ -20,10 +20,11 @@ from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Listener, Status, Waiter
@@ -109,10 +110,7 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Namespace
             read, more = yield from read_object(ref, first.key if first and first.parent == ref else "")
             statuses += read
             unread += more
-    for ref in _keys_behind_gates(statuses)[:KEYS_READ]:
-        with suppress(NotFound):  # nothing has used it yet
-            keys = ObjectKeys(namespace, Kind(ref.kind), ref.name, ref.key)
-            statuses.append((yield from READERS[keys.kind](keys, waiters=WAITERS_READ)))
+    statuses += yield from _read_idle_keys(statuses, [*_behind_gates(statuses), *_behind_holds(statuses)])
     awaited = yield from read_awaited(namespace)
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
@@ -120,15 +118,35 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Namespace
     return NamespaceSnapshot(namespace, tuple(statuses), awaited, unread, failed_waits, (), unknown, pods)
 
 
-def _keys_behind_gates(statuses: list[Status]) -> list[ObjectRef]:
-    """Return the unread keys that waiting gates name. A gate is no waiter, so such a key need not count as in use."""
+def _behind_gates(statuses: list[Status]) -> list[ObjectRef]:
+    """Return the objects that waiting gates name."""
     named: list[ObjectRef] = []
     for gate in statuses:
         if isinstance(gate, GateStatus) and gate.phase == "Waiting":
             named += [check.ref for check in gate.checks if not check.met] or references(gate.spec, gate.namespace)
+    return named
+
+
+def _behind_holds(statuses: Iterable[Status]) -> list[ObjectRef]:
+    """Return the Jobs and barriers until which these objects are held."""
+    refs = []
+    for status in statuses:
+        if isinstance(status, PermitStatus):
+            ends = [HoldEnd.of(lease.holder, status.namespace) for lease in status.holders if lease.hold]
+            refs += [end.ref for end in ends if end]
+    return refs
+
+
+def _read_idle_keys(statuses: Sequence[Status], named: list[ObjectRef]) -> Flow[list[Status]]:
+    """Read the `named` keys that `statuses` lack. Gates and holds are no waiters, so their keys may not be in use."""
     read = {status.ref for status in statuses}
     keyed = {status.ref for status in statuses if status.spec.keyed}
-    return [ref for ref in dict.fromkeys(named) if ref.parent in keyed and ref not in read]
+    idle = []
+    for ref in [ref for ref in dict.fromkeys(named) if ref.parent in keyed and ref not in read][:KEYS_READ]:
+        with suppress(NotFound):  # nothing has used it yet
+            keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
+            idle.append((yield from READERS[keys.kind](keys, waiters=WAITERS_READ)))
+    return idle
 
 
 def _pods_in_the_way(statuses: Iterable[Status]) -> list[str]:
@@ -150,7 +168,9 @@ def _pods_in_the_way(statuses: Iterable[Status]) -> list[str]:
 def read_with_hosts(namespace: str, what: str = "") -> Flow[NamespaceSnapshot]:
     """Read a namespace and its hosts. `what` may name an object that comes first. Raises `Unavailable`."""
     scene = yield from read_scene(namespace, named_object(what, namespace))
-    return replace(scene, hosts=tuple((yield from read_hosts(namespace, what))))
+    shared = yield from read_hosts(namespace, what)
+    idle = yield from _read_idle_keys(scene.statuses, [ref for host in shared for ref in _behind_holds(host.statuses)])
+    return replace(scene, statuses=(*scene.statuses, *idle), hosts=tuple(shared))
 
 
 def read_surroundings(namespace: str) -> Flow[NamespaceSnapshot]:

@@ -222,9 +222,10 @@ def _of_participants(coming: list[dict[str, Any]], meta: dict[str, str]) -> dict
 
 def _failure(stored: dict[str, Any]) -> Failure:
     """Return a stored failure with values of the right types: users may write anything in their namespace."""
-    stored = {"waited_for": ""} | failure_facts(str(stored["reason"])) | stored  # earlier formats lack these
+    stored = failure_facts(str(stored["reason"])) | stored  # earlier formats lack these
     types: dict[object, Any] = {"str": str, "int": int, "bool": bool}
-    return Failure(**{field.name: types[field.type](stored[field.name]) for field in fields(Failure)})
+    known = [field for field in fields(Failure) if field.name in stored]
+    return Failure(**{field.name: types[field.type](stored[field.name]) for field in known})
 
 
 @reads

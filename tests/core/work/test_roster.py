@@ -251,9 +251,9 @@ def test_a_failure_says_why_and_whether_it_may_fail_the_barrier(objects, reason,
                 job("Complete", spec=THREE, succeeded=3, annotations=SIGNAL),
                 *of_job("ok", pool=True, annotations=SIGNAL),
             ],
-            {"lost": 2},
+            {"lost": 2, "job_state": "complete"},
         ),
-        ([job("Complete", succeeded=1, annotations=SIGNAL)], {}),
+        ([job("Complete", succeeded=1, annotations=SIGNAL)], {"job_state": "complete"}),
     ],
 )
 def test_a_failure_names_the_pod_with_the_logs_and_the_job_to_run_again(objects, fields):

@@ -1,0 +1,27 @@
+"""What `explain` and `status` read of holds in Redis."""
+
+from koncli.output.formats import Output
+from koncli.output.tables import holder_tables
+from konductor_core.flows import holds
+from konductor_core.values.holds import HoldEnd
+from tests.scripts.bench import NAMESPACE
+from tests.scripts.test_holds import RUN, mutex, tended, works
+
+__all__ = ["mutex"]
+
+
+def test_explain_reads_the_idle_key_that_a_hold_waits_for(bench, mutex):
+    bench.k.barrier("tested").define(1, keyed=True, timeout="30m")
+    works(bench, "deploy")
+    bench.k.driver.run(holds.judge_barrier(tended(bench), HoldEnd.of(RUN, NAMESPACE).ref))
+    bench.ask("other").wait()
+    (cause,) = bench.k.explain("other").causes
+    assert cause.text.startswith(f"{RUN}: 0 of 1 have arrived")
+    assert any(remedy.command.startswith("koncli barrier fail tested/r1") for remedy in cause.remedies)
+
+
+def test_the_status_shows_a_hold_until_it_is_finished(bench, mutex):
+    works(bench, "deploy")
+    assert holder_tables(mutex.status(), Output())[-1].splitlines()[1].split()[:2] == [RUN, "active"]
+    bench.k.driver.run(holds.conclude(tended(bench), "Opened"))
+    assert holder_tables(mutex.status(), Output()) == []
