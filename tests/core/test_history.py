@@ -16,6 +16,7 @@ from konductor_core.explain.past.load import load
 from konductor_core.explain.past.runs import Run, runs
 from konductor_core.flows.reading.scenes import NamespaceSnapshot
 from konductor_core.models import Event, SemaphoreSpec
+from konductor_core.models.holds import Hold, HoldStep
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import MINUTE, NOW, barrier, lease, mutex, permits, waiter
 
@@ -340,3 +341,23 @@ def test_no_history_is_too_strange(written: dict[str, list[Event]]) -> None:
         assert critical_path(run, *found)
     for name, events in written.items():
         load(ObjectRef.parse(name, "etl"), events, found[1])
+
+
+def test_the_path_of_a_late_run_has_the_wait_of_its_hold():
+    first, second = "barrier/tested/v1", "barrier/tested/v2"
+    steps = (HoldStep(job="deploy", name="deploy"), HoldStep(job="test", name="test"))
+    record = Hold(holder=second, lock="mutex/m", state="finished", run="v2", since_ms=START, steps=steps)
+    turns = [(0, "granted", first), (1, "queued", second), (61, "released", first), (61, "granted", second)]
+    found, graph = past(
+        on("mutex/m", (0, "created"), *turns, (81, "released", second)),
+        on("barrier/deployed/v2", (70, "arrived", "deploy"), (70, "waited", "test-x7k2p", since(2)), (70, "opened")),
+        on("barrier/tested/v2", (80, "arrived", "test"), (80, "opened")),
+        now=[mutex("m", holds=(record,))],
+    )
+    run = next(run for run in runs(found) if run.name == "v2")
+    assert [step.text for step in critical_path(run, found, graph)] == [
+        "was the last: it arrived at barrier/tested/v2",
+        "waited 1m8s for barrier/deployed/v2, until deploy arrived",
+        "waited 1m for mutex/m, until barrier/tested/v1 released it",
+    ]
+    assert run.start_ms == START + SECOND

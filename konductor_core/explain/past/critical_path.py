@@ -54,6 +54,7 @@ class _Search:
         for each in past.activities:
             if each.kind == "waited":
                 self._waits[each.actor].append(each)
+        self._holds = past.holds
         self._least_ms = LEAST_SHARE * (self._until(run.end_ms) - run.start_ms)
 
     def _until(self, end_ms: int | None) -> int:
@@ -87,13 +88,23 @@ class _Search:
             return min(
                 (each for each in jobs if end_of(each) is None), key=lambda each: (each.kind != "waited", each.start_ms)
             )
+        jobs = [each for each in jobs if each.actor not in self._holds] or jobs  # a hold ends after its last step
         return max(jobs, key=lambda each: (end_of(each) or 0, each.start_ms))
+
+    def _holds_of(self, actor: str) -> Iterator[str]:
+        """Yield the holds that have waited on behalf of a pod or a step. Other runs may have steps of the same name."""
+        names = {actor, self._graph.origins.of(actor).name} - {""}
+        for holder, hold in self._holds.items():
+            is_step = holder in self._run.actors and any(names & {step.job, step.name} for step in hold.steps)
+            if is_step or any(pod.name == actor for pod in hold.pods):
+                yield holder
 
     def _last_wait(self, actor: str, at_ms: int) -> Activity | None:
         """Return the last wait of an actor that ended by then, or lasts still. Of several, the last cause counts."""
         ended = [
             each
-            for each in self._waits.get(actor, ())
+            for name in (actor, *self._holds_of(actor))
+            for each in self._waits.get(name, ())
             if self._run.start_ms < self._until(each.end_ms) <= at_ms
             and (each.end_ms is None or each.end_ms - each.start_ms >= self._least_ms)
         ]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections import defaultdict
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.past.activities import ARRIVALS, Activity, Replay
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.models import Event
+    from konductor_core.models.holds import Hold
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.origins import Origins
 
@@ -37,7 +38,7 @@ class History:
 
     `arriving` are the times from the first arrival to the opening, of objects without a key. `actors` maps the names of
     holders and arrivals to their pods. `now_ms` is the present. `expected` has name and key of participants that
-    are still missing.
+    are still missing. `holds` has the records of holds by the actor that waits and holds for them.
     """
 
     activities: tuple[Activity, ...]
@@ -47,6 +48,7 @@ class History:
     now_ms: int
     origins: Origins
     expected: tuple[tuple[str, str], ...] = ()
+    holds: Mapping[str, Hold] = field(default_factory=dict)
 
     def names(self) -> set[str]:
         """Return all names that have activities: pods, holders, arrivals, and the workloads of pods."""
@@ -68,14 +70,16 @@ def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> Hi
     found = [(each.actor, actors.named(each)) for replay in replays for each in replay.found]
     resets = sorted(at_ms for replay in replays for at_ms in replay.resets)
     arriving = tuple(span for replay in replays if not replay.ref.key for span in replay.arriving)
+    by_name = {name: each.actor for name, each in found}
     return History(
         tuple(sorted((each for _, each in found), key=_order)),
         tuple(resets),
         arriving,
-        {name: each.actor for name, each in found},
+        by_name,
         graph.now_ms,
         graph.origins,
         tuple((each.who.shown, each.ref.key) for each in graph.parts() if each.ref.key and not each.has_arrived),
+        {by_name[hold.holder]: hold for hold in graph.holds if hold.holder in by_name},
     )
 
 
