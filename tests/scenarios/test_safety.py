@@ -121,6 +121,13 @@ OPEN = "barrier/deployed/v2"
         ("arrive-on=start", f"rest granted {OPEN}", ""),
         ("", f"{DEPLOY}; rest {OPEN}; reset; rest {OPEN}", "early-barrier"),
         # rule 3
+        ("hold=barrier behind=nothing", f"{DEPLOY}; {RIVAL}; create test again; start test", "repair-splits-hold"),
+        ("hold=barrier behind=nothing", f"{DEPLOY}; {RIVAL}; create deploy again; create test again; start test", ""),
+        (
+            "hold=barrier",
+            f"{DEPLOY}; {RIVAL}; create deploy again; create test again; start test",
+            "repair-splits-hold",
+        ),
         ("hold=barrier", f"{DEPLOY}; {RIVAL}; start test", "hold-split"),
         ("hold=barrier", f"{DEPLOY}; {RIVAL}; create test rerun; start test", "repair-splits-hold"),
         ("hold=barrier", f"{DEPLOY}; {RIVAL}; create deploy rerun; {DEPLOY}; start test", ""),

@@ -12,7 +12,7 @@ import click
 
 from tests.e2e.cluster import install
 from tests.e2e.scenarios import runner
-from tests.e2e.scenarios.known_faults import KNOWN_FAULTS
+from tests.e2e.scenarios.known_faults import EXAMPLES, KNOWN_FAULTS, REPAIRED
 from tests.e2e.scenarios.scenario import Scenario, all_pairs, at_random, parse
 from tools.binaries import MissingProgramError, find
 
@@ -26,9 +26,11 @@ def choose(seed: int, only: str, fixed: str, more: int | None) -> list[Scenario]
     """Return the scenarios that the options ask for. Raises `ValueError`."""
     if only and (fixed or more):
         raise ValueError("ONLY names its scenarios; leave out WITH and MORE")
-    examples = [Scenario(parse(text)) for text in dict.fromkeys(fault.example for fault in KNOWN_FAULTS.values())]
+    examples = [Scenario(parse(text)) for text in dict.fromkeys(EXAMPLES.values())]
     if only == "known":
         return examples
+    if only == "repaired":
+        return [Scenario(parse(text)) for text in dict.fromkeys(REPAIRED.values())]
     if only:
         return [_named(text.strip()) for text in only.split(";") if text.strip()]
     if fixed:
@@ -39,14 +41,14 @@ def choose(seed: int, only: str, fixed: str, more: int | None) -> list[Scenario]
 def _named(text: str) -> Scenario:
     if "=" in text:
         return Scenario(parse(text))
-    if text not in KNOWN_FAULTS:
-        raise ValueError(f"{text!r} is neither DIMENSION=VALUE nor a known fault: {', '.join(KNOWN_FAULTS)}")
-    return Scenario(parse(KNOWN_FAULTS[text].example))
+    if text not in EXAMPLES:
+        raise ValueError(f"{text!r} is neither DIMENSION=VALUE nor a known fault: {', '.join(EXAMPLES)}")
+    return Scenario(parse(EXAMPLES[text]))
 
 
 @click.command(help=__doc__)
 @click.option("--seed", default=1)
-@click.option("--only", default="", help="Scenarios or known faults, separated by semicolons; or `known` for all.")
+@click.option("--only", default="", help="Scenarios or known faults, separated by semicolons; `known` or `repaired`.")
 @click.option("--with", "fixed", default="", help="Values of random scenarios, which take the place of the pairs.")
 @click.option("--more", type=click.IntRange(0), help="The number of random scenarios.")
 @click.option("--at-once", type=click.IntRange(1), default=runner.AT_ONCE)

@@ -60,6 +60,22 @@ def has_traceable_wait(stage: Stage) -> bool:
     return bool(waiting)
 
 
+def lacks_room(stage: Stage) -> bool:
+    is_refused = any(map(stage.work.lacks_pod, stage.submissions.values()))
+    return is_refused or any(map(pods.is_unschedulable, stage.living_pods()))
+
+
+def has_waiter_in_the_way(stage: Stage) -> bool:
+    """Tell whether a pod that waits has the room that a pod of a hold needs."""
+    waiting = [stage.step_of(pod) for pod in stage.living_pods() if pods.is_waiting(pod)]
+    return stage.scenario["hold"] != "none" and lacks_room(stage) and any(map(stage.scenario.is_large, waiting))
+
+
+def is_outdated(stage: Stage) -> bool:
+    """Tell whether the mutex would end a rerun, which is as old as the run's first Job, for a newer rival."""
+    return stage.scenario.on_conflict in {"KeepNewest", "Replace"} and any(map(stage.latest, stage.scenario.newer))
+
+
 def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
     scenario, living = stage.scenario, stage.living_pods()
     if lock.get("pauses"):
@@ -74,9 +90,9 @@ def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
     if any(stage.step_of(pod).run in superseded and pods.is_waiting(pod) for pod in living):
         yield Planted("superseded", "(?i)superseded")
     for submission in filter(None, map(stage.latest, (scenario.deploy, scenario.test))):
-        if RUN not in superseded and not stage.is_given_up:
+        if RUN not in superseded and not stage.is_given_up and submission.step not in stage.set_aside:
             yield from _of_step(stage, submission)
-    if any(map(pods.is_unschedulable, living)) or any(map(stage.work.lacks_pod, stage.submissions.values())):
+    if lacks_room(stage):
         yield Planted("room", "(?i)deadlock|schedul|quota")
 
 

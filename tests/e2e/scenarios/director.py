@@ -32,6 +32,7 @@ class Director:
         self._scrapes: list[dict[str, float]] = []
         self._on_call = OnCall(stage)
         self._settled_at = 0.0
+        self._has_deadlocked = False
         self.has_missed_event = False
 
     async def play(self) -> None:
@@ -99,6 +100,7 @@ class Director:
     async def _settle(self) -> None:
         await settle(self._stage)
         self._settled_at = self._stage.changed_at
+        self._has_deadlocked |= not self._stage.apps.working and causes.has_waiter_in_the_way(self._stage)
         if self._scenario.traits.is_healthy:
             self._scrapes.append(await self._metrics.of({self._stage.namespace, self._stage.host}))
         await self._pace.turn()
@@ -157,4 +159,5 @@ class Director:
             assert any(self._scrapes), "the controller has no metrics of this scenario"
             check = "alert-after-superseded" if stage.timeline.of(Superseded) else "alert"
             for alert in await asyncio.to_thread(alerts_met, self._scrapes):
-                stage.timeline.add(Finding(6, check, f"a healthy scenario has met the condition of {alert}"))
+                if alert != "KonductorDeadlock" or not self._has_deadlocked:
+                    stage.timeline.add(Finding(6, check, f"a healthy scenario has met the condition of {alert}"))

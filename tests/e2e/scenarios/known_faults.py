@@ -1,6 +1,6 @@
 """The faults that Konductor is known to have. Their findings are expected failures.
 
-A fault's example must show it, so the change that repairs a fault also removes its entry.
+A fault's example must show it, so the change that repairs a fault moves the example to `REPAIRED`.
 """
 
 from __future__ import annotations
@@ -29,80 +29,10 @@ class Fault(NamedTuple):
         return is_here and bool(re.match(self.finding, f"{finding.check}: {finding.text}"))
 
 
-_HOLD: Final = "hold=job|barrier"
 _CONFLICT: Final = "lock=Skip|KeepNewest|Replace"
 _NEWEST_WINS: Final = "lock=KeepNewest|Replace"
 
-OF_HOLDS: Final = {
-    "replacement-joins-hold": Fault(
-        "A replacement works beside the pod that it replaces, under one lease.",
-        "two-attempts:",
-        where=f"{_HOLD} on-term=lingers",
-        example="hold=job on-term=lingers event=eviction",
-    ),
-    "rerun-continues-after-rival": Fault(
-        "A rerun continues a run although another run has had the lock since.",
-        "repair-splits-hold:",
-        where="hold=barrier",
-        example="hold=barrier on-failure=Fail step=test app=fails",
-    ),
-    "finished-hold-is-shared": Fault(
-        "Pods that come after a finished hold do not exclude each other.",
-        "(limit-exceeded|slot-shared)-after-hold:",
-        where="hold=barrier",
-        example="hold=barrier behind=nothing event=run-repeated",
-    ),
-    "hold-defeats-start-timeout": Fault(
-        "A hold whose pods have never run keeps the lock from those for which they are deleted.",
-        "no-way-given:",
-        where=f"{_HOLD} app=no-image",
-        example="hold=job app=no-image",
-    ),
-    "hold-lacks-room": Fault(
-        "A waiter has the node or the quota that the hold's next pod needs, and nothing says so.",
-        "unnamed-room:",
-        where=f"{_HOLD} room=full-node|quota",
-        example="hold=job app=fails-once room=full-node",
-    ),
-    "deleted-run-keeps-hold": Fault(
-        "Deleting the key of a run does not end its hold.",
-        "(stuck|held-at-end):",
-        where="hold=barrier event=run-deleted",
-        example="hold=barrier event=run-deleted",
-    ),
-    "advice-stops-a-barrier": Fault(
-        "explain takes an idle hold for a process, and advises to stop its barrier.",
-        r"repair-impossible: .* stop \S*barrier/",
-        where="hold=barrier",
-        example="hold=barrier created=in-turn step=test room=quota",
-    ),
-    "task-cannot-renew-hold": Fault(
-        "Pods without a Job cannot start a lost hold again.",
-        "repair-in-vain:",
-        where="work=tool hold=barrier event=lease-lost",
-        example="work=tool hold=barrier event=lease-lost",
-    ),
-    "lost-hold-is-not-named": Fault(
-        "explain blames the barrier for the lock that a hold has lost.",
-        "unnamed-lost-hold:|repair-in-vain: .* start the work that is missing",
-        where=f"{_HOLD} event=lease-lost",
-        example="work=tool hold=barrier event=lease-lost",
-    ),
-    "repair-leaves-hold-failed": Fault(
-        "A rerun leaves the barrier of the hold failed, and fails with the hint to rerun.",
-        "repair-in-vain:",
-        where="hold=barrier event=barrier-failed",
-        example="hold=barrier created=in-turn app=fails event=barrier-failed",
-    ),
-    "rerun-refuses-the-advice": Fault(
-        "explain offers a rerun of a Job that is deleted, complete or overtaken, which rerun does not start.",
-        "repair-refused: `koncli rerun .*(apply its manifest again|create it anew|was superseded)",
-        where="",
-        example="event=job-deleted",
-    ),
-}
-
-OF_SUPERSEDED_WORK: Final = {
+KNOWN_FAULTS: Final = {
     "task-is-as-new-as-its-pod": Fault(
         "A retry or a later pod of an old run, without a Job, supersedes a newer run.",
         "(newest-dropped|older-runs-last|older-goes-on|superseded-runs):",
@@ -160,7 +90,22 @@ OF_SUPERSEDED_WORK: Final = {
     ),
 }
 
-KNOWN_FAULTS: Final = OF_HOLDS | OF_SUPERSEDED_WORK
+REPAIRED: Final = {
+    "replacement-joins-hold": "hold=job on-term=lingers event=eviction",
+    "rerun-continues-after-rival": "hold=barrier on-failure=Fail step=test app=fails",
+    "finished-hold-is-shared": "hold=barrier behind=nothing event=run-repeated",
+    "hold-defeats-start-timeout": "hold=job app=no-image",
+    "hold-lacks-room": "hold=job app=fails-once room=full-node",
+    "deleted-run-keeps-hold": "hold=barrier event=run-deleted",
+    "advice-stops-a-barrier": "hold=barrier created=in-turn step=test room=quota",
+    "task-cannot-renew-hold": "work=tool hold=barrier event=lease-lost",
+    "lost-hold-is-not-named": "work=tool hold=barrier event=lease-lost",
+    "repair-leaves-hold-failed": "hold=barrier created=in-turn app=fails event=barrier-failed",
+    "rerun-refuses-the-advice": "event=job-deleted",
+}
+"""The examples of former faults. Nothing excuses their findings."""
+
+EXAMPLES: Final = REPAIRED | {name: fault.example for name, fault in KNOWN_FAULTS.items()}
 
 
 def fault_of(scenario: Scenario, finding: Finding) -> str:

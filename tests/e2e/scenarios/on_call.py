@@ -56,8 +56,10 @@ class OnCall:
         """Look once. What is wrong becomes a finding only when Konductor has had its time."""
         stage = self._stage
         changed_at = stage.changed_at
-        planted = list(causes.planted(stage, (await stage.locks())[0]))
-        explained = await self.explain()
+        lock = (await stage.locks())[0]
+        await repairs.bring_back(stage, lock)
+        planted = list(causes.planted(stage, lock))
+        explained = [cause for cause in await self.explain() if not _is_set_aside(stage, cause)]
         if changed_at != stage.changed_at:
             return
         finding = await self._respond(planted, explained)
@@ -75,6 +77,12 @@ class OnCall:
         if not planted:
             return Finding(4, "stuck", "the scenario does not finish, and nothing that was planted is in the way")
         named = {plant.kind for plant in planted if plant in self._unnamed or any(map(plant.is_named_by, explained))}
+        # Kubernetes refuses a pod without a Job to its tool alone, and keeps no trace of that for Konductor.
+        is_refused_task = (stage.scenario["work"], stage.scenario["room"]) == ("tool", "quota")
+        if is_refused_task and planted[0].kind == "room" and causes.has_waiter_in_the_way(stage):
+            stage.record(_shown(explained) + "\nuser reads the quota's refusal in the tool, and raises the quota")
+            await repairs.raise_quota(stage)
+            return None
         if named and _repairs(explained):
             return await self._repair(explained, named, lacks_room=planted[-1].kind == "room")
         is_app_stuck = any(plant.kind in {"hang", "image"} for plant in planted)
@@ -89,9 +97,7 @@ class OnCall:
             stage.apps.fix()
             await repairs.start_missing(stage)
             return None
-        if named:
-            return Finding(5, "no-repair", f"explain has no repair for: {', '.join(sorted(named))}")
-        return Finding(4, f"unnamed-{planted[0].kind}", f"explain does not name the planted cause: {planted[0].kind}")
+        return _without_repair(planted, named)
 
     async def _repair(self, explained: list[Document], named: set[str], *, lacks_room: bool) -> Finding | None:
         """Execute the first repair, unless the run has got no further since it was last executed."""
@@ -116,6 +122,17 @@ class OnCall:
             stage.timeline.add(refusal)
             self.has_given_up = True
         return None
+
+
+def _without_repair(planted: list[Planted], named: set[str]) -> Finding:
+    if named:
+        return Finding(5, "no-repair", f"explain has no repair for: {', '.join(sorted(named))}")
+    return Finding(4, f"unnamed-{planted[0].kind}", f"explain does not name the planted cause: {planted[0].kind}")
+
+
+def _is_set_aside(stage: Stage, cause: Document) -> bool:
+    """Tell whether a cause is a task that the user has deleted on advice, and will start again."""
+    return cause["type"] == "failed" and any(cause["object"] == step.arrives_at for step in stage.set_aside)
 
 
 def _repairs(explained: list[Document]) -> list[Document]:

@@ -10,6 +10,7 @@ from tests.e2e.cluster import IMAGE
 from tests.e2e.generated_jobs import jobs
 from tests.e2e.scenarios import pods
 from tests.e2e.scenarios.manifests import MISSING_IMAGE
+from tests.e2e.scenarios.steps import RUN
 from tests.e2e.scenarios.timeline import Rest, Superseded
 
 if TYPE_CHECKING:
@@ -65,7 +66,9 @@ async def settle(stage: Stage) -> None:
         pause = 0.2
         if all(quiet > motion.patience for motion in motions):
             locks, pause = await stage.locks(), min(4, quiet)
-            motions += _of_konductor(stage, locks)
+            # A replacement may wait only as long as an earlier pod is being stopped.
+            is_stopping = any(map(jobs.is_deleted, stage.living_pods()))
+            motions += _of_konductor(stage, locks, await stage.replacements(locks[0]) if is_stopping else set())
             if all(quiet > motion.patience for motion in motions):
                 await _read_conflicts(stage)
                 if changed_at == stage.changed_at:
@@ -106,7 +109,7 @@ def _stands_still(stage: Stage, pod: Document) -> bool:
     return pods.is_waiting(pod)
 
 
-def _of_konductor(stage: Stage, locks: list[Document]) -> Iterator[Motion]:
+def _of_konductor(stage: Stage, locks: list[Document], replacements: set[str]) -> Iterator[Motion]:
     holding = pods.named_in(locks[0]["holders"])
     queued = pods.named_in([waiter for lock in locks for waiter in lock["waiters"]])
     for lease in locks[0]["holders"]:
@@ -115,7 +118,7 @@ def _of_konductor(stage: Stage, locks: list[Document]) -> Iterator[Motion]:
     for pod in stage.living_pods():
         name, latch = pods.name(pod), stage.step_of(pod).waits_for
         is_behind_latch = latch and stage.phases().get(latch, "Waiting") == "Waiting"
-        if pods.is_waiting(pod) and not is_behind_latch and name not in queued:
+        if pods.is_waiting(pod) and not is_behind_latch and name not in queued | replacements:
             yield Motion(f"{name} has neither queued nor started", 45)
         if name in holding and queued and (pods.lacks_image(pod) or pods.is_unschedulable(pod)):
             yield Motion(f"{name} has kept permits that it cannot use", 20, needs_cpu=False)
@@ -128,6 +131,8 @@ def _has_ended(stage: Stage, hold: str) -> bool:
     submission = _submission_of(stage, hold)
     if stage.scenario["hold"] == "job":
         return stage.work.is_over(submission)
+    if stage.is_given_up and submission.step.run == RUN:
+        return True
     return stage.phases().get(submission.step.ends_with) in {"Open", "Failed"}
 
 

@@ -234,9 +234,13 @@ class Holds:
         self._state = state
         self._last: dict[object, Attempt] = {}
         self._intruder: dict[object, Attempt] = {}
+        self._is_deploy_due = False
+        """True from a repair's repeat of `deploy` until that starts."""
 
     def check(self, fact: object) -> Iterator[Finding]:
         state = self._state
+        if isinstance(fact, Submission | Attempt) and fact.step == state.scenario.deploy:
+            self._is_deploy_due = isinstance(fact, Submission) and fact.by_repair
         if isinstance(fact, Suspended):
             # Guarantee "A hold is never acquired twice": a hold ends with its Job's suspension.
             self._last.pop(fact.submission, None)
@@ -255,7 +259,9 @@ class Holds:
         if not intruder:
             return
         # Guarantee "A hold is never acquired twice": a rerun begins a new hold. That is safe from the first step on.
-        is_first = fact.step != state.scenario.test or (last.step == fact.step and not fact.step.waits_for)
+        # Steps that wait for nothing have no order, so either may begin a run that is repeated as a whole.
+        may_begin = not fact.step.waits_for and (last.step == fact.step or self._is_deploy_due)
+        is_first = fact.step != state.scenario.test or may_begin
         if not (is_first and fact.submission is not last.submission):
             check = "repair-splits-hold" if fact.submission.by_repair else "hold-split"
             yield Finding(3, check, f"{intruder.pod} had the lock between {last.pod} and {fact.pod}")

@@ -55,6 +55,8 @@ class Stage:
         self.applied: list[Document] = []
         self.submissions: dict[str, Submission] = {}
         self.current: dict[Step, Submission] = {}
+        self.set_aside: dict[Step, str] = {}
+        """The waiters that the user has removed, each until a hold has ended."""
         self.is_given_up = self.has_moving_pods = False
         self.changed_at = time.monotonic()
         self._recorder = recorder
@@ -174,6 +176,13 @@ class Stage:
         for kind, name in (name.split("/", 1) for name in names):
             statuses.append({"holders": [], "waiters": []} | (await self.ask(self.host, kind, "status", name) or {}))
         return statuses
+
+    async def replacements(self, lock: Document) -> set[str]:
+        """Return the pods that wait for the end of an earlier pod of their hold. They stand in no queue."""
+        if self.scenario["hold"] != "none" and self.scenario["keyed"] == "yes":  # the parent lists the holds
+            lock = await self.ask(self.host, self.scenario.traits.lock_kind.lower(), "status", "staging") or {}
+        listed = [pod for hold in lock.get("holds", ()) for pod in hold.get("pods", ())]
+        return {pod["name"] for pod in listed if pod["state"] == "replacing"}
 
     def is_over_quota(self, step: Step) -> bool:
         """Tell whether the quota refuses a further pod of a step."""
