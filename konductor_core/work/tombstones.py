@@ -94,7 +94,7 @@ def data_of(deleted: Attempt | Job) -> dict[str, str]:
     else:
         fields = _fields_of(deleted)
     more = {name: fields.pop(name) for name in _LATER_FIELDS[type(deleted)]}
-    optional = _pop_optional(fields) | {"templates": list(map(_pop_optional, more.get("templates", ())))}
+    optional = _pop_optional(fields) | {"templates": list(map(_pop_optional, more.get("templates") or ()))}
     return {deleted.key.kind.lower(): json.dumps(fields), MORE: json.dumps(more), OPTIONAL: json.dumps(optional)}
 
 

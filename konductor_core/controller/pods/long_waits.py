@@ -143,7 +143,7 @@ def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
     if not causes:
         return sentences.waiting(graph, wait)
     safe = [remedy for remedy in causes[0].remedies if remedy.command and not remedy.risk][:2]
-    commands = "; ".join(f"{remedy.type}: {remedy.command}" for remedy in safe)
+    commands = "; ".join(f"{remedy.text if remedy.is_partial else remedy.type}: {remedy.command}" for remedy in safe)
     return f"Cause: {causes[0].text}{commands and f' ({commands})'}. {sentences.waiting(graph, wait)}"
 
 
