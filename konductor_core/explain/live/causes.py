@@ -176,9 +176,8 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
         case Obstacle():
             return ("" if first.is_quota else "Pod ") + sentences.hindered(first._replace(who=root.name))
         case FailedWork():
-            return sentences.failed(
-                [work.failure for work in evidence], first.failure and graph.interruption_of(first.failure)
-            )
+            failures = [work.failure for work in evidence]
+            return sentences.failed(failures, graph.interruption_of(failures[0]))
         case Shortage():
             return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
     return _described_object(graph, root, first, others)
