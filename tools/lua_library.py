@@ -58,8 +58,11 @@ _IMPORT: Final = re.compile(r"^--@import (\w+): (.+)$", re.MULTILINE)
 _EXPORT: Final = re.compile(r"^--@export (.+)$", re.MULTILINE)
 _CODE: Final = re.compile(rf"\b(?:{'|'.join(Code.__members__)})\b")
 _COMMENT: Final = re.compile(r"^ *(?:--.*)?\n", re.MULTILINE)
-_INDENTATION: Final = re.compile(r"^ +", re.MULTILINE)
-"""It is left out because `kubectl apply` copies the library's ConfigMap into an annotation, which takes 256 KiB."""
+_PADDING: Final = re.compile(r"""('(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*")|^ +| -- .*|(?<=,) """, re.MULTILINE)
+"""Matches a string, which is kept, or indentation, a comment behind code, or the space after a comma.
+
+Those are left out because `kubectl apply` copies the library's ConfigMap into an annotation, which takes 256 KiB.
+"""
 _MODULE: Final = '''"""The library of Redis Functions. Written by `make generate`: edit lua/ instead."""
 
 from typing import Final
@@ -90,7 +93,7 @@ def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:
     code = _INCLUDE.sub(lambda line: _text(files, line[2], exported, is_prelude=line[1] == "prelude"), files[CONTENTS])
     code = code.replace("--@fields\n", _fields())
     code = f"{constants}local lib = {{}}\n{_COMMENT.sub('', code)}"
-    code = _CODE.sub(lambda name: f"'{Code[name[0]]}'", _INDENTATION.sub("", code))
+    code = _CODE.sub(lambda name: f"'{Code[name[0]]}'", _PADDING.sub(r"\1", code))
     name = f"konductor_{hashlib.sha256(code.encode()).hexdigest()[:10]}"
     return name, f"#!lua name={name}\nlocal LIBRARY = '{name}'\n{code}"
 
