@@ -99,7 +99,6 @@ CONTROLLERS = (
     "functions",
     "users",
     "guests",
-    "holds",
     "hosts",
     "marker",
     "mirrors",
@@ -111,7 +110,7 @@ CONTROLLERS = (
 )
 """Keys that only the controller writes."""
 MARKED = Owner("p", "uid", installation="blue")
-OF_POD = AcquireRequest((keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "b"),), (1,), "p", owner=MARKED)
+OF_POD = AcquireRequest((keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "b"),), (1,), "p", owner=MARKED, is_hold=True)
 
 
 def _look(client: redis.Redis) -> set[str]:
@@ -127,7 +126,7 @@ def _look(client: redis.Redis) -> set[str]:
         if kind == "hash" and (listed := words(row[2])):  # other hashes have holders as fields
             if listed == ["permits"]:
                 listed = [words(fields)[0] for fields, *_ in rows(REDIS, "Fields of a semaphore or lock")]
-            assert set(client.hkeys(key)) <= {*" ".join(listed).split(), *OF_KEYED}, key
+            assert {field.split()[0] for field in client.hkeys(key)} <= {*" ".join(listed).split(), *OF_KEYED}, key
     return found
 
 
