@@ -1,4 +1,4 @@
--- Returns the record of a hold after an action. `read` changes nothing. `resume` lets a hold that has ended wait for its
+-- Returns a hold's record after an action. `read` changes nothing. `resume` lets a hold that has ended wait for its
 -- lock again, and `restart` also forgets who has had that since. `unstarted` says that the pod with this uid has never
 -- run its app; when that is true of all its pods, the hold gives way.
 -- KEY: object

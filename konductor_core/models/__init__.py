@@ -86,6 +86,7 @@ _MODULES: Final = {
     "base": "Model Spec",
     "failures": "Failure OnFailure",
     "gate": "Check Condition GateOverride GatePhase GateSpec GateStatus GateVerdict",
+    "holds": "Hold",
     "lease": "LeasePhase LeaseSpec LeaseStatus",
     "mutex": "MutexPhase MutexSpec MutexStatus OnConflict",
     "objects": "Event Listener Status",

@@ -98,4 +98,4 @@ class Hold(Model):
         names = [known.name for known in self.steps]
         if not self.overtaken_by or (step and names[:1] == [step]):
             return True
-        return not self.run and step not in names  # without a run, a new name may be the next run's first step
+        return not self.run and not (step and step in names)  # without a run, this may be the next run's first step

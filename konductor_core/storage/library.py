@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_969dab40ec"
+NAME: Final = "konductor_1d33a08183"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -61,8 +61,8 @@ local function is_out_of_turn(hold, ask)
   if not hold.overtakenby or (hold.run and hold.run ~= ask.run) then
     return false
   end
-  local place = hold_pods.place_of(hold, ask.step)
-  if place == 1 and ask.step ~= '' then
+  local place = ask.step ~= '' and hold_pods.place_of(hold, ask.step)
+  if place == 1 then
     return false
   end
   return hold.run or place -- without a run, a new name may be the next run's first step

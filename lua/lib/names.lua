@@ -1,7 +1,8 @@
 -- Names of keys. All of a namespace share a hash tag, so they are on the server that the routing key leads to.
 
 --@export acquire_keys, alive_key, awaited_key, dirty_key, guest_of, guests_key, hold_key, holds_key, id_of, index_key
---@export is_parked, lease_key, meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key, split_id
+--@export is_parked, lease_key, meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key
+--@export split_id
 --@export waiters_key, wake_key
 
 -- All objects of the namespace.
