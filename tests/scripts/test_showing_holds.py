@@ -20,6 +20,14 @@ def test_explain_reads_the_idle_key_that_a_hold_waits_for(bench, mutex):
     assert any(remedy.command.startswith("koncli barrier fail tested/r1") for remedy in cause.remedies)
 
 
+def test_no_hold_is_taken_for_an_arrival_at_its_barrier(bench, mutex):
+    bench.k.barrier("tested").define(1, keyed=True, timeout="30m")
+    works(bench, "deploy")
+    bench.k.driver.run(holds.judge_barrier(tended(bench), HoldEnd.of(RUN, NAMESPACE).ref))
+    bench.pod("next", "barrier/tested/r2", is_hold=True).wait()
+    assert "may include" not in str(bench.k.explain("mutex/x").to_dict())
+
+
 def test_the_status_shows_a_hold_until_it_is_finished(bench, mutex):
     works(bench, "deploy")
     assert holder_tables(mutex.status(), Output())[-1].splitlines()[1].split()[:2] == [RUN, "active"]

@@ -350,6 +350,9 @@ class WaitGraph:
         """Return the holders and waiters that may be the arrivals that a barrier misses, except its own waiters."""
         others = {wait.root for wait in self.waits()} | {held.root for held in self.leases()}
         others -= {wait.root for wait in self.waiting_for(barrier.ref)}
+        for hold in self.holds:  # a hold stands for its run, which is no arrival at the barrier that ends it
+            if (end := HoldEnd.of(hold.holder, self.namespace)) and end.ref.parent == barrier.ref.parent:
+                others.discard(hold.holder)
         return sorted(filter(Absent(barrier, self.origins).has, others))
 
     def is_capped(self, wait: Wait) -> bool:
