@@ -170,8 +170,8 @@ def _who(of: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
 
 
 def _holder(keys: ObjectKeys, row: dict[str, Any], winner: str) -> Holder:
-    if not row["token"]:  # the lease's hash has expired just now
-        row |= {"permits": 1, "since": 0}
+    if not row["since"]:  # the lease's hash has expired just now
+        row |= {"permits": row["permits"] or 1, "since": 0}
     return decoder(Holder)(row, members=_members(row["members"]), superseded_by=winner, **_who(keys, row))
 
 
