@@ -1,8 +1,8 @@
 -- Acquires permits of one object or several, all or nothing. The same call with the same request id keeps a waiter's
 -- place, confirms a grant made while it waited, or repeats the reply. A parked request is always queued first.
--- Of the options, `client` tells members in one pod or on one host apart; `work` and `time` are those of lib/conflicts;
--- with `hold`, the leases outlast the pod: see lib/holds, and `PodRole` in values/members.py for the options that go
--- with it. `installation` is that of lib/pod_notes.
+-- Of the options, `client` tells members in one pod or on one host apart; `work`, `time` and `final` are those of
+-- `JobStamp` in values/members.py; with `hold`, the leases outlast the pod: see lib/holds, and `PodRole` for the
+-- options that go with it. `installation` is that of lib/pod_notes.
 -- `ended` has the clients that give way to this one, one on each line. A request for a `block` never shrinks a lease
 -- that its client holds.
 -- KEY: object
@@ -11,6 +11,7 @@
 -- REPLY: only a grant has tokens; expires_in_ms is -1 without an end, and -2 for a start, which ends by itself
 -- GUARANTEE: never more than `permits` live; never ahead of a waiter whose turn it is; once per request id.
 
+--@import ages: ages
 --@import claims: stand_guard
 --@import conflicts: conflicts
 --@import contenders: BACKFILL_SCAN, has_contender
@@ -23,6 +24,7 @@
 --@import key_lists: key_lists
 --@import keys: MAKES
 --@import leases: add_lease, describe_lease, grant, moment_for
+--@import max_hold: max_hold
 --@import member_lists: member_name
 --@import names: id_of, is_parked, lease_key, namespace_of, request_key
 --@import permits: STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named
@@ -34,10 +36,12 @@
 --@import requests: forget_waiter, leave_queue, read_request, wake_followers
 --@import shares: shares
 --@import shortcuts: acquire_shortcut
+--@import slot_pauses: slot_pauses
 --@import turns: serve
 
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
-local NUMBER_OPTIONS = {hold = true, parallelism = true, time = true}
+local HOLDERS_NAMED = 3
+local NUMBER_OPTIONS = {final = true, hold = true, parallelism = true, time = true}
 local TEXT_OPTIONS = {
   block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
   work = true,
@@ -129,6 +133,7 @@ local function grant_now(asked)
   for _, item in ipairs(asked.items) do
     key_lists.unwant(item.object, asked.id)
     item.token = grant(item.object, asked, item.permits, moment_for(asked, item.object), false)
+    conflicts.note_grant(item.object, asked)
   end
   return GRANTED
 end
@@ -220,11 +225,15 @@ end
 local function continue(asked)
   local held = 0
   for _, item in ipairs(asked.items) do
+    item.is_overdue = max_hold.check(item.object, asked.holder) <= NOW
     item.lease = lease_of(asked, item)
     held = held + (item.lease and 1 or 0)
   end
-  local taken = first_item(asked, function(item) return is_of_predecessor(asked, item.lease) end)
+  -- A retry does not join an overdue lease. It queues anew when that has ended.
+  local overdue = first_item(asked, function(item) return item.lease and item.is_overdue end)
+  local taken = overdue or first_item(asked, function(item) return is_of_predecessor(asked, item.lease) end)
   if taken then
+    asked.remarks = overdue and {overdue = 1}
     return asked.mode == 'try' and REFUSED or PROBING, taken, PROBE_WINDOW
   elseif held == #asked.items then
     return keep_all(asked)
@@ -287,7 +296,7 @@ local function decide(asked)
     call('HINCRBY', busy.meta, 'refusals', 1)
     return REFUSED, busy
   end
-  conflicts.win(asked)
+  conflicts.enter(asked)
   if not busy and not is_parked(asked.id) then
     return grant_now(asked)
   end
@@ -302,6 +311,7 @@ local function decide_for_hold(asked)
   if code then
     return code, object, next_change
   end
+  ages.identify(asked)
   local all = asked.items
   asked.items = holds.lacking(asked)
   drop_outdated(asked)
@@ -317,6 +327,7 @@ local function decide_for_hold(asked)
     if refusal then
       return refusal, at, again
     end
+    ages.note_member(asked)
   end
   for _, item in ipairs(all) do
     if item.hold and joins then
@@ -326,6 +337,13 @@ local function decide_for_hold(asked)
     end
   end
   return code, object, next_change
+end
+
+-- Returns the holders of an object that has only a few, in an order that renewals do not change.
+local function few_holders(object)
+  local holders = object.window and {} or members(object.leases, 0, HOLDERS_NAMED + 1)
+  table.sort(holders)
+  return #holders > 0 and #holders <= HOLDERS_NAMED and table.concat(holders, ', ')
 end
 
 -- Returns when enough starts have left an object's window for `permits` more.
@@ -384,11 +402,12 @@ local function retry_after(asked)
       moment = math.max(moment, turn_at(object, asked.holder, item.permits))
     end
     moment = math.max(moment, object.pause and object.pause.ends or 0)
+    moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0)
   end
   return moment > NOW and moment < math.huge and until_moment(moment) or nil
 end
 
--- Returns the reply to a grant. `slots` has those of each object, and a `replaceable` holder may be asked to stop.
+-- Returns the reply to a grant. `slots` has those of each object. `replaceable` and `limited` holders may be stopped.
 local function granted(asked)
   local reply, more = {GRANTED, -1}, {}
   for i, item in ipairs(asked.items) do
@@ -396,6 +415,9 @@ local function granted(asked)
     reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
     if item.object.conflict == 'Replace' then
       more.replaceable = 1
+    end
+    if item.object.features.maxhold then
+      more.limited = 1
     end
   end
   if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
@@ -441,9 +463,11 @@ operation('permit_acquire', GROWS, function()
   -- The class Reply in flows/acquisition/requests.py describes these fields.
   return records.append(records.append({code, next_change}, asked.remarks or {}), {
     own_hold = is_blocked_in_pod and holds.of_pod(object, asked),
+    held_by = asked.uid ~= '' and code == QUEUED and few_holders(object),
     object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
     permits = object.permits, now_ms = text(NOW), retry_after_ms = code == REFUSED and retry_after(asked),
     cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
+    paused_slots = object.slots and object.slots.lines, inherits_pause = object.pause ~= object.own_pause and 1,
     winner = winner, pause = object.pause and object.pause.stored, must_ask = not asked.is_plain and 1,
   })
 end, acquire_shortcut)

@@ -10,12 +10,18 @@ local coming = {}
 do
   local SHOWN = 100
 
+  -- Tells whether a field of a failure is true. Its JSON is flat and compact, and decoding thousands would be slow.
+  local function has_flag(json, field)
+    return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
+  end
+
   -- Returns the failure of a participant: its time, the arrivals that are lost, whether for good, a sentence, JSON.
   function coming.failure(object, id)
     local noted = notes.get(object, 'failure', id) or ''
     local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
     return at and {
       at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
+      needs_action = not has_flag(json, 'is_superseded') and not has_flag(json, 'follows_superseded'),
     }
   end
 
@@ -34,6 +40,16 @@ do
       end
     end
     return list
+  end
+
+  -- True if a participant has failed for another reason than superseded work.
+  function coming.needs_action(object, counted)
+    for _, participant in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+      if participant.failure and participant.failure.needs_action then
+        return true
+      end
+    end
+    return false
   end
 
   -- Returns a sentence on the first participant that has failed, or nil.

@@ -1,131 +1,187 @@
 -- `onConflict` of a mutex: Skip ends a request that finds it held, KeepNewest ends older waiters, and Replace also asks
--- the holder to stop. A request's `work` is its Job or pod, and its `time` says how new it is.
+-- the holder to stop. `winner_over` is the rule. `judge` applies it to the caller, and `review` to all that wait, also
+-- at other objects, whenever the mutex has a new holder or a new newest request. lib/ages dates the requests.
 
---@import enqueue: leader_of, leave_queues
+--@import ages: ages
+--@import competitors: competitors
+--@import enqueue: conflict_fields, leave_queues
 --@import holds: holds
 --@import journal: record, wake
 --@import legacy: legacy
 --@import membership: membership
+--@import names: request_key
 --@import newest: newest
---@import permits: in_use
 --@import requests: read_request, wake_followers
 --@import retries: memory_key, recall
 --@export conflicts
 
+local WEEK = 604800000
+
 local conflicts = {}
 
-do
-  local POD_MEMORY = 86400000
+local function holder_of(object)
+  return members(object.leases, 0, 1)[1]
+end
 
-  local function mutexes_of(ask)
-    local objects = {}
-    for _, item in ipairs(ask.items) do
-      objects[#objects + 1] = item.object.conflict and item.object.epoch and item.object or nil
-    end
-    return objects
-  end
+-- The requests that name a mutex, wherever they queue.
+local function entrants_key(object)
+  return object.meta .. ':entrants'
+end
 
-  -- Returns the time of a new request without a Job. A pod keeps that of its first one through restarts of containers.
-  local function time_of_request(ask, objects)
-    local time = NOW
-    for _, object in ipairs(objects) do
-      time = math.max(time, newest.of(object).time + 1)
-    end
-    if legacy.is_from_kubernetes(time) then
-      time = time + 1
-    end
-    if ask.work ~= '' then
-      time = tonumber(recall(objects[1], 'asked/' .. ask.work) or '') or time
-      call('SET', memory_key(objects[1], 'asked/' .. ask.work), text(time), 'PX', POD_MEMORY)
-    end
-    return time
-  end
-
-  local function is_skipped(object, ask)
-    return object.conflict == 'Skip' and in_use(object) > 0 and (ask.work == '' or ask.work ~= newest.of(object).work)
-  end
-
-  -- Gives a request its time, and returns a mutex at which it loses, or nil. Members that queue as one have one time.
-  function conflicts.judge(ask)
-    local objects = mutexes_of(ask)
-    if #objects == 0 then
-      return nil
-    end
-    local leader = leader_of(ask)
-    local known = leader or ask.is_known and read_request(ask.id)
-    ask.time = known and (known.time or known.since) or ask.time or time_of_request(ask, objects)
-    ask.work = known and known.work or ask.work
-    for _, object in ipairs(objects) do
-      if newest.supersedes(object, ask.time) or not leader and is_skipped(object, ask) then
-        return object
-      end
-    end
+-- Returns the holder to which a request loses at a mutex as it is now, or nil. Nothing loses to its own holder or work.
+local function winner_over(object, request)
+  local holder, latest = holder_of(object), newest.of(object)
+  if holder == request.holder or not request.time then
     return nil
+  elseif object.conflict == 'Skip' then
+    return (request.work == '' or request.work ~= latest.work) and holder or nil
   end
+  return newest.supersedes(object, request.time) and latest.holder or nil
+end
 
-  -- Records that a request has lost, and returns the winner. The later pods of its hold lose, too.
-  function conflicts.lose(ask, object)
-    local winner = object.conflict == 'Skip' and members(object.leases, 0, 1)[1] or newest.of(object).holder
-    if ask.hold then
-      holds.supersede(object, ask.holder, ask.run)
+-- Returns the holder to which the competitor of a request has lost before, or nil. A pod that lives on, such as a
+-- program that polls, learns that once, and then competes again.
+local function earlier_winner(object, ask)
+  local competitor = competitors.get(object, ask.competitor or '')
+  if competitor and (ask.final or ask.hold or not recall(object, 'told/' .. ask.uid)) then
+    return competitor.winner
+  end
+  return nil
+end
+
+-- Makes a loss final: for the request, its competitor and its hold.
+local function record_loss(object, request, winner)
+  local competitor = competitors.get(object, request.competitor or '')
+  if competitor and not competitor.winner then
+    competitor.winner = winner
+    competitors.put(object, competitor)
+  end
+  call('HSET', request_key(request.id), 'winner', winner, 'lostat', object.id)
+  call('PEXPIRE', request_key(request.id), MEMORY_TTL, 'NX')
+  if request.hold then
+    holds.supersede(object, request.holder, request.run)
+  end
+  record(object, 'superseded', request.holder, '', '', winner)
+end
+
+-- Returns a mutex at which the caller's request loses, or nil.
+function conflicts.judge(ask)
+  ages.identify(ask)
+  local lost_at = (ask.is_known or ask.competitor) and call('HGET', request_key(ask.id), 'lostat')
+  for _, item in ipairs(ask.items) do
+    if item.id == lost_at then
+      return item.object
     end
-    record(object, 'superseded', ask.holder, '', '', winner)
-    return winner
   end
-
-  -- Sends the older waiters to ask again: they learn then that they have lost.
-  local function dismiss_older(object)
-    for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
-      local id = may_go_on() and call('HGET', object.waiting, holder)
-      local request = id and read_request(id)
-      if request and newest.supersedes(object, request.time) then
-        leave_queues(request)
-        wake(id, 'look')
-        wake_followers(id)
-      end
+  for _, item in ipairs(ages.contested(ask)) do
+    if winner_over(item.object, ask) or earlier_winner(item.object, ask) then
+      return item.object
     end
   end
+  return nil
+end
 
-  local function holding_lease(object)
-    local holder = members(object.leases, 0, 1)[1]
-    return holder and membership.read(object, holder)
+-- Ends the caller's request, which has lost at a mutex, and returns the winner.
+function conflicts.lose(ask, object)
+  ages.identify(ask)
+  local winner = call('HGET', request_key(ask.id), 'winner')
+  if not winner then
+    winner = winner_over(object, ask) or earlier_winner(object, ask) or newest.of(object).holder
+    leave_queues(ask)
+    record_loss(object, ask, winner)
   end
+  if ask.uid ~= '' and not ask.final then
+    call('SET', memory_key(object, 'told/' .. ask.uid), '1', 'PX', WEEK)
+  end
+  return winner
+end
 
-  -- Asks the holder to stop, and returns its token; nil if there is none. Its hold ends, so that no pod follows. During
-  -- a pause, that is deferred.
-  local function stop_holder(object, ask)
-    local lease = holding_lease(object)
-    if lease and lease.token ~= newest.of(object).stops then
-      if object.pause then
-        return legacy.deferred_stop(lease.token)
+-- Returns the requests that wait for a mutex. Those of 0.2.0 are only in its queue.
+local function waiting_requests(object)
+  local ids, requests, is_read = members(entrants_key(object), 0, LONGEST_ARGS), {}, {}
+  for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
+    ids[#ids + 1] = call('HGET', object.waiting, holder) or nil
+  end
+  for _, id in ipairs(ids) do
+    if not is_read[id] and may_go_on() then
+      local request = read_request(id)
+      if request and not request.winner then
+        requests[#requests + 1] = request
+      else
+        call('ZREM', entrants_key(object), id)
       end
-      record(object, 'superseded', lease.holder, lease.token, '', ask.holder)
-      if lease.hold then
-        holds.supersede(object, lease.holder)
-      end
+      is_read[id] = true
     end
-    return lease and lease.token
   end
+  return requests
+end
 
-  -- True if a pause has ended, and the holder that it has spared is still there.
-  local function is_overdue(object)
-    local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
-    return lease and newest.of(object).stops == legacy.deferred_stop(lease.token)
-  end
+local function holding_lease(object)
+  local holder = holder_of(object)
+  return holder and membership.read(object, holder)
+end
 
-  -- Makes a request that has not lost the newest of its mutexes.
-  function conflicts.win(ask)
-    for _, object in ipairs(mutexes_of(ask)) do
-      local before = newest.of(object)
-      if object.conflict == 'Skip' and in_use(object) == 0 then
-        newest.put(object, ask, '')
-      elseif object.conflict ~= 'Skip' and ask.time > before.time then
-        local replaces = object.conflict == 'Replace' and newest.is_before(before.time, ask.time)
-        newest.put(object, ask, replaces and stop_holder(object, ask) or before.stops)
-        dismiss_older(object)
-      elseif ask.time > 0 and is_overdue(object) then
-        newest.put(object, before, stop_holder(object, before))
-      end
+-- Under Replace, asks a holder that is older than the newest request to stop. Its hold ends, so that no pod follows.
+-- That waits until no pause is in force, and the caller or another request wants the mutex.
+local function stop_outdated_holder(object, is_wanted)
+  local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
+  local latest = lease and newest.of(object)
+  if lease and latest.stops == legacy.deferred_stop(lease.token) and (is_wanted or waiting_requests(object)[1]) then
+    newest.put(object, latest, lease.token)
+    record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
+    if lease.hold then
+      holds.supersede(object, lease.holder)
     end
+  end
+end
+
+-- Draws the consequences of a change of a mutex. Returns true if a waiter has lost, and so has left its queues.
+function conflicts.review(object, is_wanted)
+  local has_loser = false
+  stop_outdated_holder(object, is_wanted)
+  for _, request in ipairs(object.needs_review and waiting_requests(object) or {}) do
+    local winner = winner_over(object, request)
+    if winner and may_go_on() then
+      leave_queues(request)
+      if request.competitor then -- a client of 0.2.0 records its loss when it asks again
+        record_loss(object, request, winner)
+      end
+      wake(request.id, 'look')
+      wake_followers(request.id)
+      has_loser = true
+    end
+  end
+  object.needs_review = false
+  return has_loser
+end
+
+-- Notes that a request has got a mutex.
+function conflicts.note_grant(object, request)
+  if not object.conflict then
+    return
+  end
+  call('ZREM', entrants_key(object), request.id)
+  if object.conflict == 'Skip' or (request.time or 0) > newest.of(object).time then
+    newest.put(object, {time = request.time or 0, work = request.work, holder = request.holder}, '')
+    object.needs_review = true
+  end
+end
+
+-- Lets a request that has not lost compete. It may be the newest.
+function conflicts.enter(ask)
+  for _, item in ipairs(ages.contested(ask)) do
+    local object = item.object
+    local before, lease = newest.of(object), holding_lease(object)
+    if object.conflict ~= 'Skip' and ask.time > before.time then
+      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, ask.time)
+      newest.put(object, ask, outdates and legacy.deferred_stop(lease.token) or before.stops)
+      object.needs_review = true
+    end
+    if ask.is_known and call('HGET', request_key(ask.id), 'holder') then
+      call('HSET', request_key(ask.id), unpack(conflict_fields(ask)))
+    end
+    conflicts.review(object, ask.time > 0)
+    call('ZADD', entrants_key(object), text(NOW), ask.id)
+    call('PEXPIRE', entrants_key(object), WEEK)
   end
 end

@@ -9,13 +9,15 @@
 local BATCH = 500
 
 -- Lets a queued request ask again if it exceeds a lowered limit: it gets the reason. So does one for several objects,
--- of which a new one was missing: it returns to its place in all of their queues. True if the request left.
+-- of which a new one was missing: it returns to its place in all of their queues. And so does one that
+-- `onConflict` has not judged yet. True if the request left.
 local function eject(object, holder)
   local request = request_of(object, holder)
   if guest_of(holder) then
     set(object, 'shared', '1') -- it may have waited for the object's creation
   end
-  if request and object.is_new and #request.items > 1 then
+  local is_unjudged = request and object.conflict and request.format and not request.competitor
+  if is_unjudged or (request and object.is_new and #request.items > 1) then
     leave_queue(object, holder)
     wake(request.id, 'look')
     return true

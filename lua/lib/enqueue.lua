@@ -7,9 +7,10 @@
 --@import names: is_parked, lease_key, request_key, sequence_key, wake_key
 --@import permits: entry_of, object_named, terms_of
 --@import places: enter_queue, is_placed, places_for, stands_in
+--@import records: records
 --@import requests: followers_of, leave_queue, read_request, wake_followers
 --@export await_creation, challenge, drop_outdated, follow, join_queues, keep_request, leader_of, leave_queues
---@export pass_place, use_reservation
+--@export conflict_fields, pass_place, use_reservation
 
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
@@ -119,8 +120,15 @@ local function challenge(ask, object, rival)
   return nil, -1
 end
 
+-- Returns the fields by which lib/conflicts judges a request while it waits.
+local function conflict_fields(ask)
+  return records.append({}, {
+    time = text(ask.time), work = ask.work, competitor = ask.competitor, hold = ask.competitor and ask.hold and '1',
+  })
+end
+
 local function optional_fields(ask)
-  local fields = ask.time and {'time', text(ask.time), 'work', ask.work} or {}
+  local fields = ask.time and conflict_fields(ask) or {}
   if ask.client ~= '' then
     fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
   end

@@ -9,7 +9,7 @@
 --@import legacy: legacy
 --@import membership: membership
 --@import names: hold_key, holds_key, meta_of, split_id
---@import permits: object_named
+--@import permits: lifecycle, object_named
 --@import records: FIELDS, records
 --@import slots: slots
 --@export hold_records
@@ -154,7 +154,7 @@ local function overtaker_of(hold)
     end
   end
   if hold.slots and hold.lease and not slots.overlap(hold.lease.slots, hold.slots) then
-    return 'a change of the slots'
+    return 'other slots than ' .. hold.slots .. ' (paused, taken or removed)'
   end
   return nil
 end
@@ -180,6 +180,16 @@ local function update_state(hold)
   end
 end
 
+-- Lets a superseded hold compete again if its mutex was reset since. An epoch is its start in microseconds.
+local function forget_loss(hold)
+  local epoch = hold.object.epoch and tonumber(lifecycle.former_epoch(hold.object))
+  local lost_at = hold.seen and legacy.read_hold_score(hold.seen) or tonumber(hold.ended)
+  if epoch and lost_at and lost_at < math.floor(epoch / 1000) then
+    hold.state = hold.outcome and 'finished' or 'waiting'
+    hold_records.tend(hold, nil)
+  end
+end
+
 -- Returns a hold as it is now; it has no `state` if it is not known. `lease` is the holder's, also after the end of
 -- the hold, and `seen` its score in the list of the namespace.
 function hold_records.load(object, holder)
@@ -188,6 +198,9 @@ function hold_records.load(object, holder)
   hold.object, hold.lease = object, is_live and membership.read(object, holder) or nil
   hold.seen = tonumber(call('ZSCORE', holds_key(), entry(hold)) or '')
   update_state(hold)
+  if hold.state == 'superseded' then
+    forget_loss(hold)
+  end
   hold_pods.update(hold)
   if may_be_overtaken(hold) and hold.checked ~= text(object.token) then
     hold.overtakenby, hold.checked = overtaker_of(hold), text(object.token)

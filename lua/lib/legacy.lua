@@ -8,7 +8,7 @@ local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
 
 local legacy = {}
 
--- Returns what `latest` has for a lease that is to stop after a pause: its token with a leading zero.
+-- Returns what `latest` has for an outdated lease that is not asked to stop yet: its token with a leading zero.
 function legacy.deferred_stop(token)
   return '0' .. token
 end

@@ -1,6 +1,6 @@
 -- The newest request of a mutex with `onConflict`. The mutex remembers it after its end, in the field `latest`:
--- '<time> <work> <token> <holder>'. The token is that of the lease which it has asked to stop, if any. A pause
--- defers that: see `legacy.deferred_stop`.
+-- '<time> <work> <token> <holder>'. The token is that of the lease which it has asked to stop, if any. Until then,
+-- see `legacy.deferred_stop`. With Skip, the request is the one that was granted last.
 
 --@import journal: set
 --@import legacy: legacy

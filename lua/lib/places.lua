@@ -4,11 +4,12 @@
 
 --@import contenders: next_contender
 --@import journal: record, set, wake
---@import names: guest_of, namespace_of, request_key
+--@import names: guest_of, lease_key, namespace_of, request_key
 --@import newest: newest
 --@import permits: entry_of, expect_end, fits, is_too_large, object_named, terms_of
 --@import requests: is_too_old, leave_queue, order_of, promote
 --@import shares: shares
+--@import slot_pauses: slot_pauses
 --@export enter_queue, is_placed, mark_waiter, places_for, settle, stands_in, sticking_point
 
 -- Returns a request's items with their objects. Keys come first, then the objects of which it asks the larger share:
@@ -94,7 +95,7 @@ end
 local function is_capped(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
-    if object.pause
+    if object.pause or slot_pauses.lacking_until(object, item.permits)
       or object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
       return true
     end
@@ -102,16 +103,32 @@ local function is_capped(request)
   return false
 end
 
+-- True if a hold among the first leases of an object waits at another of these places. It keeps its lease meanwhile.
+local function has_waiting_hold(object, places)
+  for _, holder in ipairs(#places > 1 and may_go_on() and members(object.leases, 0, PAGE) or {}) do
+    local is_hold = may_go_on() and call('HGET', lease_key(object, holder), 'hold')
+    for _, item in ipairs(is_hold and places or {}) do
+      if item.object ~= object and call('ZSCORE', item.object.queue, holder) then
+        return true
+      end
+    end
+  end
+  return false
+end
+
 -- Returns the items for which a request must queue, the one that it cannot have last; none if it can be granted. `at`
 -- is an object at which it has its turn. While a cap or a pause holds it back, it keeps no turn that others would wait
--- for.
+-- for. Nor does it keep one against a hold that it waits for, which would be a deadlock.
 local function places_for(request, at)
   local places = {}
   for i, item in ipairs(narrowest_first(request)) do
     places[i] = item
     local object = item.object
     if not fits(object, request.holder, item.permits) or (object ~= at and not has_turn(object, request)) then
-      return (request.moves or 0) >= #request.items and not is_capped(request) and places or {item}
+      if (request.moves or 0) < #request.items or is_capped(request) or has_waiting_hold(object, places) then
+        return {item}
+      end
+      return places
     end
   end
   return {}

@@ -1,6 +1,7 @@
 -- Grants permits to every waiter whose turn it is, as far as they fit.
 
 --@import claims: check_grants, note_offer
+--@import conflicts: conflicts
 --@import contenders: BACKFILL_SCAN, next_contender
 --@import ejection: eject_all
 --@import journal: set, wake
@@ -49,6 +50,7 @@ local function admit(request)
     count_wait(object, request)
     local moment = (mine or parked) and moment_after(ttl) or NOW + CLAIM_WINDOW
     local token = grant(object, request, item.permits, moment, not mine)
+    conflicts.note_grant(object, request)
     tokens[#tokens + 1] = token
     grants[#grants + 1] = token .. ' ' .. text(ttl)
     if not mine and not parked then
@@ -127,6 +129,9 @@ local function serve()
         check_grants(object)
         promote(object)
         progress = serve_queue(object) or progress
+      end
+      if object.conflict and object.epoch then
+        progress = conflicts.review(object) or progress
       end
       i = i + 1
     end

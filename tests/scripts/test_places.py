@@ -188,3 +188,21 @@ def test_a_parked_request_is_kept_wherever_it_stands_and_is_granted_everything(t
     for name in ("x", "y"):
         assert two.holders(name) == {"pod": 1}
         assert_leases_agree(two, name)
+
+
+def test_a_waiter_keeps_no_turn_against_the_hold_that_it_waits_for(two):
+    def step(name, *objects):
+        return two.pod(name, "barrier/tested/v1", *objects, is_hold=True)
+
+    take(two, "x")
+    assert step("deploy", "semaphore/y").wait().granted
+    rival = two.ask("rival", several={"x": 1, "y": 1})
+    rival.wait()
+    two.client.hset(f"konductor:{{{NAMESPACE}}}:request:{rival.id}", "moves", 2)
+    release(two, "x")
+    assert not take(two, "x", "stranger")
+    assert step("test", "semaphore/x", "semaphore/y").wait().granted
+    assert rival.wait().code == Code.QUEUED
+    for name in ("x", "y"):
+        release(two, name, "barrier/tested/v1")
+    assert rival.wait().granted
