@@ -1,6 +1,6 @@
 -- Stores the evaluation of a gate's conditions, made by the controller or a local run.
 -- KEY: object
--- ARGV: epoch conditions verdict met reason checks
+-- ARGV: epoch conditions verdict met reason checks superseded superseded_checks
 -- REPLY: code next_change_ms epoch phase
 -- GUARANTEE: applies only to the epoch and the conditions evaluated; a verdict is final; no-op if equal.
 
@@ -9,16 +9,20 @@
 --@import keys: USES
 --@import latch: change, finish, number, tell_progress
 --@import latch_lifecycle: latch_for
+--@import names: evaluated_key
 
-local function note(object, verdict, met, reason, checks)
-  local code = UNCHANGED
-  for field, value in pairs({met = met, checks = checks, reason = reason}) do
+local EVALUATED_TTL = 5000
+
+local function note(object, verdict, fields)
+  local code, reason = UNCHANGED, fields.reason
+  for field, value in pairs(fields) do
     if (object.state[field] or '') ~= value then
       change(object, field, value)
       code = UPDATED
     end
   end
   set(object, 'evaluated', text(NOW))
+  call('SET', evaluated_key(), object.meta, 'PX', EVALUATED_TTL)
   set(object, 'asked', '')
   if verdict ~= 'Waiting' then
     decide(object, verdict, text(NOW), reason)
@@ -39,7 +43,9 @@ operation('gate_evaluate', GROWS, function()
   if epoch ~= object.epoch or conditions ~= object.state.conditions then
     code = RESET
   elseif object.state.verdict == 'Waiting' then
-    code = note(object, ARGV[3], met, ARGV[5], ARGV[6])
+    code = note(object, ARGV[3], {
+      met = met, reason = ARGV[5], checks = ARGV[6], superseded = ARGV[7] or '', supersededchecks = ARGV[8] or '',
+    })
   end
   finish(object)
   return {code, until_moment(deadline(object)), object.epoch, object.state.phase}

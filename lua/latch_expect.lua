@@ -75,26 +75,52 @@ local function replace(object, counted, list)
   object.changed = object.changed or before ~= table.concat(members(object.coming, 0, LONGEST_ARGS), '\n')
 end
 
--- Returns the arrivals that are lost for good if the latch cannot open without them, else 0. Fails it if its spec says
--- so.
-local function judge(object, kind, living)
-  local lost, cause = 0, nil
+-- Sums up the participants: those at work, the arrivals that are lost for good, and the first final failure. `urgent`
+-- of these arrivals need action. `dropped` ones are missing because of superseded work, with or without a Job.
+local function tally(object, kind, unlisted)
+  local sum = {living = unlisted, lost = 0, urgent = 0, dropped = 0}
   for _, each in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
     local failure = each.failure
     if not failure then
-      living = living + 1
-    elseif failure.lost > 0 then
-      lost = lost + failure.lost
-      cause = cause or failure.is_final and failure.at > number(object, 'reopened') and failure.sentence
+      sum.living = sum.living + 1
+    elseif failure.needs_action then
+      sum.urgent, sum.needs_action = sum.urgent + failure.lost, true
+    else
+      sum.dropped = sum.dropped + math.max(1, failure.lost)
+    end
+    if failure and failure.lost > 0 then
+      sum.lost = sum.lost + failure.lost
+      sum.cause = sum.cause or failure.is_final and failure.at > number(object, 'reopened') and failure.sentence
     end
   end
-  local phase = object.state.phase
-  if phase ~= 'Waiting' and phase ~= 'Failed' or not kind.is_blocked(object, lost, living) then
-    return 0
-  elseif phase == 'Waiting' and cause and failing.is_eager(object) then
-    failing.fail(object, text(NOW), cause, kind.progress(object))
+  return sum
+end
+
+local function is_superseded(object, kind, sum)
+  local state = object.state
+  if sum.needs_action then
+    return false
+  elseif state.holdsuperseded == '1' or state.phase == 'Failed' and state.superseded == '1' then
+    return true
   end
-  return lost
+  return kind.is_blocked(object, sum.dropped, sum.living)
+end
+
+-- Returns the lost arrivals that need action if the latch cannot open, else 0. Fails it if its spec says so.
+local function judge(object, kind, unlisted)
+  local phase = object.state.phase
+  if phase ~= 'Waiting' and phase ~= 'Failed' then
+    failing.note_superseded(object, false)
+    return 0
+  end
+  local sum = tally(object, kind, unlisted)
+  failing.note_superseded(object, is_superseded(object, kind, sum))
+  if not kind.is_blocked(object, sum.lost, sum.living) then
+    return 0
+  elseif phase == 'Waiting' and sum.cause and failing.is_eager(object) then
+    failing.fail(object, text(NOW), sum.cause, kind.progress(object))
+  end
+  return sum.urgent
 end
 
 operation('latch_expect', GROWS, function()

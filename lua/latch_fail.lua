@@ -6,6 +6,7 @@
 
 --@import failing: failing
 --@import keys: MAKES
+--@import latch: change
 
 operation('latch_fail', GROWS, function()
   return failing.once(MAKES, function(object, kind)
@@ -14,6 +15,9 @@ operation('latch_fail', GROWS, function()
       return OPEN
     elseif phase == 'Failed' then
       return UNCHANGED
+    end
+    if object.state.superseded ~= '1' then -- else the user only ends the waits for superseded work
+      change(object, 'aborted', '1')
     end
     failing.fail(object, text(NOW), ARGV[2] or '', kind.progress(object))
     return UPDATED

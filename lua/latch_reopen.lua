@@ -15,7 +15,7 @@ operation('latch_reopen', GROWS, function()
     local phase = object.state.phase
     if phase == 'Failed' or phase == 'Waiting' and timeout > 0 then
       record(object, 'reopened', '', '', '', ARGV[3])
-      clear_fields(object, {'failed', 'reason'})
+      clear_fields(object, {'failed', 'reason', 'aborted', 'superseded', 'holdsuperseded'})
       change(object, 'phase', 'Waiting')
       change(object, 'reopened', text(NOW))
       kind.resume(object, timeout)

@@ -6,10 +6,12 @@ import shlex
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from konductor_core.models.base import Model, choice, count, internal, items, moment, text
+from konductor_core.models.base import Model, choice, count, flag, internal, items, moment, text
 from konductor_core.models.objects import Named, named
+from konductor_core.models.storing import restored
+from konductor_core.values.holds import HoldEnd
 
-__all__ = ["Failure", "OnFailure", "command_line", "failure_list", "failure_policy"]
+__all__ = ["Failure", "OnFailure", "command_line", "failure_list", "failure_policy", "superseded_flag"]
 
 OnFailure = Literal["Wait", "Fail"]
 
@@ -33,10 +35,19 @@ class Failure(Named, Model):
     )
     exit_code: int = field(default=0, compare=False, metadata=internal())
     """The exit code of the `container`, or 0."""
-    is_superseded: bool = field(default=False, compare=False, metadata=internal())
-    """True if the `onConflict` of a mutex has ended it."""
+    is_superseded: bool = field(
+        default=False, compare=False, metadata=flag("True if the onConflict of a mutex has ended it.", sparse=True)
+    )
+    follows_superseded: bool = field(
+        default=False, compare=False, metadata=flag("True if it ended in a wait for superseded work.", sparse=True)
+    )
+    has_tries_left: bool = field(
+        default=False, compare=False, metadata=flag("True if its annotation last-try is false.", sparse=True)
+    )
     short_reason: str = field(default="", compare=False, metadata=internal())
     """The reason without the end of its Job, where that only follows from the pod's failure."""
+    is_pod_gone: bool = field(default=False, compare=False, metadata=internal())
+    """True if the `pod` was deleted, and its logs with it."""
     job_state: str = field(default="", metadata=internal())
     """`deleted` or `complete`; empty for any other Job."""
     job_time_ms: int = field(default=0, compare=False, metadata=internal())
@@ -47,6 +58,16 @@ class Failure(Named, Model):
     """The holder of its hold, as its own namespace knows it."""
     step: str = field(default="", compare=False, metadata=internal())
     """Its name among the steps of that hold."""
+
+    @property
+    def needs_action(self) -> bool:
+        """False if it was superseded, or has ended only because of superseded work."""
+        return not self.is_superseded and not self.follows_superseded
+
+    @property
+    def needs_rerun(self) -> bool:
+        """True if it needs action, and no tool has announced another try."""
+        return self.needs_action and not self.has_tries_left
 
     @property
     def needs_manifest(self) -> bool:
@@ -63,10 +84,14 @@ class Failure(Named, Model):
     @property
     def summary(self) -> str:
         """Who has failed and why, for messages."""
-        return f"{self.shown} has failed: {self.reason}"
+        if self.is_superseded:
+            return f"{self.shown} was superseded: {self.reason}"
+        return f"{self.shown} has failed: {self.reason}" + ("; it has tries left" if self.has_tries_left else "")
 
     def logs_command(self, namespace: str) -> str:
-        """Return the command that shows its logs, or the Events of a Job that has left no pod."""
+        """Return the command that shows its logs, or else the Events of its Job; nothing if both are gone."""
+        if self.is_pod_gone or (not self.pod and self.job_state == "deleted"):
+            return ""
         if not self.pod:
             return command_line("kubectl", "-n", namespace, "describe", f"job/{self.job}")
         container = ("-c", self.container) if self.container else ()
@@ -74,18 +99,23 @@ class Failure(Named, Model):
 
     def rerun_command(self, namespace: str) -> str:
         """Return the command that runs its Job again; nothing if `koncli rerun` would not."""
-        is_due = self.job and not self.is_superseded and not self.needs_manifest
+        is_due = self.job and self.needs_rerun and not self.needs_manifest
         return command_line("koncli", "rerun", f"job/{self.job}", "-n", namespace) if is_due else ""
 
     def sentence(self, namespace: str) -> str:
         """Return the summary with both commands; for a failed wait, with the command that finds its cause."""
+        explain = command_line("koncli", "explain", self.job or self.shown, "-n", namespace)
         if self.waited_for:
-            explain = command_line("koncli", "explain", self.job or self.shown, "-n", namespace)
             return f"{self.shown} has failed in its wait for {self.waited_for} (to find the cause: {explain})"
-        commands = {"logs": self.logs_command(namespace), "run it again": self.rerun_command(namespace)}
-        if self.needs_manifest and not self.is_superseded:
-            commands["run it again"] = self.manual_repair
-        return f"{self.summary} ({'; '.join(f'{what}: {how}' for what, how in commands.items() if how)})"
+        commands = {"logs": self.logs_command(namespace)}
+        end = HoldEnd.of(self.hold, namespace)
+        if self.needs_rerun and end and not end.uid:
+            # This text is stored, and the repair of a run changes once another one has had its lock.
+            commands["to find the repair"] = explain
+        elif self.needs_rerun:
+            commands["run it again"] = self.manual_repair if self.needs_manifest else self.rerun_command(namespace)
+        advice = "; ".join(f"{what}: {how}" for what, how in commands.items() if how)
+        return f"{self.summary} ({advice})" if advice else self.summary
 
 
 def command_line(*words: str) -> str:
@@ -103,3 +133,9 @@ def failure_policy() -> dict[str, Any]:
 def failure_list() -> dict[str, Any]:
     """Describe the field `failures` of a status."""
     return items("The participants that have failed, and were not started again.", Failure, sparse=True)
+
+
+def superseded_flag() -> dict[str, Any]:
+    """Describe the field `isSuperseded` of a status."""
+    description = "True if it has failed or cannot open, only because of superseded work."
+    return flag(description, sparse=True) | restored("superseded")

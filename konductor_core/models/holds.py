@@ -56,7 +56,9 @@ class Hold(Model):
     run: str = field(default="", metadata=text("The run of its pods.", sparse=True) | restored())
     outcome: str = field(
         default="",
-        metadata=text("The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.", sparse=True)
+        metadata=text(
+            "The end of its barrier (Opened, Failed, Deleted), JobEnded, MaxHoldExceeded, or Unknown.", sparse=True
+        )
         | restored(),
     )
     since_ms: int = field(metadata=moment("The time of its first request.") | restored())
@@ -88,7 +90,7 @@ class Hold(Model):
     @property
     def is_done(self) -> bool:
         """True if it has finished, and has left no run to continue."""
-        return self.state == "finished" and self.outcome != "Failed"
+        return self.state == "finished" and self.outcome not in {"Failed", "MaxHoldExceeded"}
 
     def admits(self, step: str) -> bool:
         """Tell if a step of the run may take the lock again, as far as other holders are concerned.

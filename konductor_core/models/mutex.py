@@ -5,19 +5,20 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Literal, get_args
 
-from konductor_core.models.base import Column, choice, moment, nested_spec, text
-from konductor_core.models.permits import LockSpec, PermitStatus
-from konductor_core.models.storing import stored
+from konductor_core.models.base import Column, Model, choice, flag, items, moment, nested_spec, text
+from konductor_core.models.permits import LimitedLockSpec, PermitStatus
+from konductor_core.models.storing import restored, stored
+from konductor_core.values import legacy
 from konductor_core.values.identity import Kind
 
-__all__ = ["MutexPhase", "MutexSpec", "MutexStatus", "OnConflict"]
+__all__ = ["Competitor", "MutexPhase", "MutexSpec", "MutexStatus", "OnConflict"]
 
 MutexPhase = Literal["Unlocked", "Locked", "Paused"]
 OnConflict = Literal["Queue", "Skip", "KeepNewest", "Replace"]
 
 
 @dataclass(frozen=True, slots=True)
-class MutexSpec(LockSpec):
+class MutexSpec(LimitedLockSpec):
     """The spec of a mutex, which has one holder at a time."""
 
     kind: ClassVar[Kind] = Kind.MUTEX
@@ -37,6 +38,16 @@ class MutexSpec(LockSpec):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Competitor(Model):
+    """A hold, Job, task or pod that has asked for a mutex with `onConflict`."""
+
+    name: str = field(metadata=text("The holder of a hold, the uid of a Job or pod, or a task's name.") | restored())
+    time_ms: int | None = field(default=None, metadata=moment("How new it is.") | restored())
+    hold: str = field(default="", metadata=text("The hold that it has joined.", sparse=True) | restored())
+    winner: str = field(default="", metadata=text("The holder that has ended its request.", sparse=True) | restored())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class MutexStatus(PermitStatus):
     """A snapshot of one mutex."""
 
@@ -53,7 +64,25 @@ class MutexStatus(PermitStatus):
         default=None,
         metadata=moment("The time of its Job, else that of the request.", name="newestAt") | stored("newestat"),
     )
-    newest_uid: str = field(default="", metadata=text("The uid of its Job or pod.", sparse=True))
+    newest_uid: str = field(default="", metadata=text("The uid of its Job or pod, or its hold or task.", sparse=True))
+    holder_outdated: bool = field(
+        default=False, metadata=flag("True if the holder is older than that, and not asked to stop.", sparse=True)
+    )
+    competitors: tuple[Competitor, ...] = field(
+        default=(), metadata=items("With onConflict, the last 50 competitors.", Competitor, sparse=True)
+    )
+
+    def would_supersede(self, time_ms: int, hold: str = "") -> bool:
+        """Tell if a new Job of this time would lose to a newer request. With the holder of its `hold`, that competes.
+
+        Tools predict with this what `lua/lib/conflicts.lua` decides.
+        """
+        if self.spec.on_conflict not in {"KeepNewest", "Replace"}:
+            return False
+        if hold and (hold == self.newest or any(h.holder == hold and not h.superseded_by for h in self.holders)):
+            return False
+        time_ms = next((known.time_ms for known in self.competitors if known.name == hold and known.time_ms), time_ms)
+        return time_ms > 0 and legacy.latest_possible_ms(time_ms) < (self.newest_ms or 0)
 
     @property
     def phase(self) -> MutexPhase:

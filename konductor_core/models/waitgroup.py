@@ -18,7 +18,7 @@ from konductor_core.models.base import (
     nested_spec,
     text,
 )
-from konductor_core.models.failures import Failure, OnFailure, failure_list, failure_policy
+from konductor_core.models.failures import Failure, OnFailure, failure_list, failure_policy, superseded_flag
 from konductor_core.models.objects import Listener, Missing, Named, Status, named
 from konductor_core.models.storing import restored
 from konductor_core.values.durations import DURATION_PATTERN
@@ -109,6 +109,7 @@ class WaitGroupStatus(Status):
         metadata=items("The Jobs and pods that are expected to finish, and have not yet.", Missing),
     )
     failures: tuple[Failure, ...] = field(default=(), metadata=failure_list())
+    is_superseded: bool = field(default=False, metadata=superseded_flag())
     waiters: tuple[Listener, ...] = field(default=(), metadata=items("The waiters.", Listener))
     counters: Mapping[str, int] = field(
         default_factory=dict, metadata=mapping("Counters since the object was created or reset.")

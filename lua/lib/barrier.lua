@@ -3,7 +3,7 @@
 --@import coming: coming
 --@import failing: failing
 --@import journal: record
---@import latch: begin_life, change, is_whole, note_name, number, tell
+--@import latch: begin_life, change, clear_fields, is_whole, note_name, number, tell
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
 --@import notes: notes
@@ -129,6 +129,7 @@ end
 
 local function begin_epoch(object)
   begin_life(object, 'Waiting', {'lastcycle', 'opened', 'failed', 'reason', 'reopened', 'progress', 'shown', 'repeats'})
+  clear_fields(object, {'aborted', 'superseded', 'hold', 'holdsuperseded'})
   change(object, 'cycle', '1')
   set_deadline(object)
 end

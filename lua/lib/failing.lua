@@ -34,6 +34,14 @@ function failing.fail(object, moment, reason, count, target)
   tell(object, 'failed', object.state.cycle, count, target, reason)
 end
 
+-- Stores whether the latch has failed or cannot open only because of superseded work. It has not if a user failed it.
+function failing.note_superseded(object, is_superseded)
+  local flag = is_superseded and not object.state.aborted and '1' or ''
+  if (object.state.superseded or '') ~= flag then
+    change(object, 'superseded', flag)
+  end
+end
+
 -- True if the latch fails when it cannot open any more. A key that an earlier release has made lacks the field.
 function failing.is_eager(object)
   return call('HGET', object.parent or object.meta, 'onfailure') == 'Fail'

@@ -4,6 +4,7 @@
 --@import latch: begin_life, change, is_whole, number, tell
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
+--@import names: evaluated_key
 --@import records: FIELDS
 --@export GATE, advance, ask, deadline, decide, set_deadline, settle
 
@@ -23,6 +24,7 @@ end
 local function begin_epoch(object)
   begin_life(object, 'Waiting', {
     'override', 'opened', 'failed', 'reason', 'met', 'checks', 'evaluated', 'asked', 'progress', 'shown',
+    'superseded', 'supersededchecks',
   })
   change(object, 'verdict', 'Waiting')
   change(object, 'cycle', '1')
@@ -76,15 +78,23 @@ local function advance(object)
   end
 end
 
+local function is_another_evaluated(object)
+  local latest = try('GET', evaluated_key())
+  return type(latest) == 'string' and latest ~= object.meta
+end
+
 -- Requests an evaluation of the conditions, unless there was one a second ago. Returns the time of the first request.
+-- A waiter's heartbeat changes nothing and only tests that gates are evaluated, so any gate's evaluation answers it.
 local function ask(object)
   if object.state.verdict ~= 'Waiting' or number(object, 'total') == 0 then
     return math.huge
   end
-  local asked = number(object, 'asked')
+  local asked, evaluated = number(object, 'asked'), number(object, 'evaluated')
   if asked > 0 then
     return asked
-  elseif NOW - number(object, 'evaluated') < EVALUATION_REST then
+  elseif NOW - evaluated < EVALUATION_REST then
+    return math.huge
+  elseif evaluated > 0 and not object.changed and is_another_evaluated(object) then
     return math.huge
   end
   change(object, 'asked', text(NOW))
@@ -102,7 +112,7 @@ local GATE = latch_kind{
       return
     end
     if former.conditions and former.conditions ~= object.state.conditions then
-      for _, field in ipairs({'met', 'checks', 'reason', 'evaluated', 'asked'}) do
+      for _, field in ipairs({'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}) do
         change(object, field, '')
       end
     end

@@ -24,7 +24,7 @@ end
 
 local function begin_epoch(object)
   begin_life(object, 'Idle', {'lastcycle', 'anonymous', 'added', 'done', 'progress', 'shown', 'repeats'})
-  clear_fields(object, {'failed', 'reason', 'reopened'})
+  clear_fields(object, {'failed', 'reason', 'reopened', 'aborted', 'superseded'})
   change(object, 'cycle', '1')
 end
 

@@ -314,7 +314,7 @@ def test_a_missing_barrier_is_logged_once_as_a_warning() -> None:
         looked(stage, "absent")
         stage.answer(None, after=stage.at(Listen).seconds)
     assert len(stage.warned) == 1
-    assert "barrier/b does not exist in namespace ns, waiting for it; create it: koncli" in stage.warned[0]
+    assert "barrier/b does not exist in namespace ns, waiting for it; if its name and kind" in stage.warned[0]
 
 
 def test_an_arrival_repeats_the_same_request_until_the_barrier_exists() -> None:

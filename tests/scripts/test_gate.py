@@ -234,6 +234,19 @@ def test_a_wait_asks_for_a_look_once_until_somebody_has_looked(bench: Bench) -> 
     assert door.status().asked_ms is not None
 
 
+def test_a_heartbeat_asks_for_no_look_while_other_gates_are_evaluated(bench: Bench) -> None:
+    door = gate(bench, JOB)
+    gate(bench, JOB, name="other")
+    send(bench, "wait", "r1", "- r1")
+    evaluate(bench)
+    bench.clock.advance(5_000)
+    evaluate(bench, "other")
+    send(bench, "wait", "r1", "- r1")
+    assert door.status().asked_ms is None
+    send(bench, "wait", "r2", "- r2")
+    assert door.status().asked_ms is not None
+
+
 def test_a_wait_reports_that_the_conditions_are_not_evaluated(bench: Bench) -> None:
     door = gate(bench, JOB)
     reply = send(bench, "wait", "r1", "- r1")
@@ -362,7 +375,7 @@ def test_a_ring_through_another_namespace_is_refused(bench: Bench) -> None:
     [
         (["job"], "write \\[NAMESPACE/\\]TYPE/NAME"),
         (["job/x=complete"], "did you mean Complete"),
-        (["jobs/x"], "did you mean Job"),
+        (["jobb/x"], "did you mean Job"),
         (["job/X"], "'X' is not valid"),
         (["mutex/x:2"], "nothing of a Mutex is counted"),
         (["job/x=Failed:2"], "leave one of them out"),

@@ -32,15 +32,22 @@ WITHDRAW: Final = FUNCTIONS["barrier_withdraw"]
 
 
 class Arrived(NamedTuple):
-    """An arrival. `counted` is False if the ID had arrived before (`repeated`), or if no more were expected."""
+    """The result of an arrival."""
 
     counted: bool
+    """False if the ID had arrived before, or if no more arrivals were expected."""
     arrived: int
+    """The number of arrivals so far."""
     expected: int
+    """The number of arrivals that the barrier expects."""
     cycle: int
+    """The cycle of this arrival."""
     phase: str
+    """The object's phase after the call."""
     epoch: str
+    """The ID of the object's present life; a reset or a new creation changes it."""
     repeated: bool = False
+    """True if the ID had arrived before."""
 
     @property
     def summary(self) -> str:
@@ -56,12 +63,16 @@ class Arrived(NamedTuple):
 
 
 class Opened(NamedTuple):
-    """An open barrier, or an open cycle of one. It needed `needed` arrivals."""
+    """An open barrier, or an open cycle of one."""
 
     arrived: int
+    """The number of arrivals."""
     needed: int
+    """The number of arrivals that it needed to open."""
     cycle: int
+    """The cycle that has opened."""
     epoch: str
+    """The ID of the object's present life; a reset or a new creation changes it."""
     open_ms: int = 0
     """The time for which it had been open when the wait began."""
 

@@ -19,11 +19,14 @@ __all__ = ["Transition", "fail", "reopen"]
 
 
 class Transition(NamedTuple):
-    """The result of `fail` or `reopen`: whether it `changed` the object, its phase now, and why it has failed."""
+    """The result of `fail` or `reopen`."""
 
     changed: bool
+    """True if the call has changed the object."""
     phase: str
+    """The object's phase after the call."""
     reason: str = ""
+    """Why the object has failed, if it has."""
 
     def to_dict(self) -> dict[str, object]:
         """Return the fields as JSON has them."""

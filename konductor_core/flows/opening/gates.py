@@ -33,19 +33,25 @@ OPENING: Final = frozenset(kind for kind in Kind if kind.opens)
 
 
 class Overridden(NamedTuple):
-    """The result of a manual override. `changed` is False if the gate had the same override before."""
+    """The result of a manual override."""
 
     changed: bool
+    """False if the gate had the same override before."""
     phase: Literal["Waiting", "Open", "Closed", "Failed"]
+    """The object's phase after the call."""
     epoch: str
+    """The ID of the object's present life; a reset or a new creation changes it."""
 
 
 class Passed(NamedTuple):
-    """An open gate: the number of its conditions that were met. Fewer than `total` if it was opened manually."""
+    """An open gate."""
 
     met: int
+    """The number of conditions that were met. It can be below `total` if the gate was opened manually."""
     total: int
+    """The number of its conditions."""
     epoch: str
+    """The ID of the object's present life; a reset or a new creation changes it."""
     open_ms: int = 0
     """The time for which it had been open when the wait began."""
 
@@ -159,7 +165,9 @@ def evaluate(keys: ObjectKeys, epoch: str, spec: GateSpec, verdict: Verdict) -> 
 
     conditions = encode_spec(spec)["conditions"]
     checks = compact([each.to_dict() for each in verdict.checks])
-    args = (epoch, conditions, verdict.phase, verdict.met, verdict.reason, checks)
+    indexes = " ".join(str(index) for index, check in enumerate(verdict.checks) if check.is_superseded)
+    superseded = "1" if verdict.is_superseded else ""
+    args = (epoch, conditions, verdict.phase, verdict.met, verdict.reason, checks, superseded, indexes)
     answer = yield Call(EVALUATE, keys.meta, args)
     return bool(answer.reply[0] == Code.UPDATED)
 

@@ -24,16 +24,19 @@ FAIL: Final = FUNCTIONS["once_fail"]
 
 
 class Completed(NamedTuple):
-    """A completion. `counted` is False if the same runner had completed it before."""
+    """The result of completing a Once."""
 
     counted: bool
+    """False if the same runner had completed it before."""
     executor: str
+    """The holder that has done the task."""
 
 
 class Done(NamedTuple):
     """A Once that is done, and its runner."""
 
     executor: str
+    """The holder that has done the task."""
 
     @property
     def summary(self) -> str:

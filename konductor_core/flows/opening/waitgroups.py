@@ -22,13 +22,18 @@ DONE: Final = FUNCTIONS["waitgroup_done"]
 
 
 class Counted(NamedTuple):
-    """The result of an add or a done. `counted` is False if it repeats an earlier one of the same member."""
+    """The result of an add or a done."""
 
     counted: bool
+    """False if the call repeats an earlier one of the same member."""
     counter: int
+    """The number of members that are not done yet."""
     round: int
+    """The number of the round."""
     phase: str
+    """The object's phase after the call."""
     epoch: str
+    """The ID of the object's present life; a reset or a new creation changes it."""
 
     @property
     def summary(self) -> str:
@@ -42,12 +47,16 @@ class Counted(NamedTuple):
 
 
 class Finished(NamedTuple):
-    """A finished round with `added` members. `counter` is 0 unless the next round has begun since."""
+    """A finished round of a wait group."""
 
     counter: int
+    """0, unless the next round has begun since."""
     added: int
+    """The number of members that the round had."""
     round: int
+    """The number of the round."""
     epoch: str
+    """The ID of the object's present life; a reset or a new creation changes it."""
     open_ms: int = 0
     """The time for which it had been open when the wait began."""
 
