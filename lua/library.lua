@@ -26,6 +26,7 @@
 --@include lib/grace
 --@include pulse_note
 --@include lib/pauses
+--@include lib/slot_pauses
 --@include lib/slots
 --@include lib/limits
 --@include lib/permits
@@ -35,11 +36,16 @@
 --@include lib/hold_pods
 --@include lib/hold_records
 --@include lib/holds
+--@include lib/max_hold
 --@include lib/newest
 --@include lib/requests
 --@include lib/contenders
 --@include lib/claims
 --@include lib/places
+--@include lib/enqueue
+--@include lib/competitors
+--@include lib/ages
+--@include lib/conflicts
 --@include lib/ejection
 --@include lib/turns
 --@include lib/finish
@@ -51,12 +57,11 @@
 --@include permit_hold
 --@include permit_hold_record
 --@include permit_lost
+--@include permit_time_left
 --@include permit_read
 --@include awaited_read
 
 --@include lib/holding
---@include lib/enqueue
---@include lib/conflicts
 --@include permit_acquire
 --@include permit_cancel
 --@include permit_heartbeat
@@ -85,6 +90,7 @@
 --@include latch_leave
 --@include latch_expect
 --@include latch_repeat
+--@include latch_hold
 --@include latch_fail
 --@include latch_reopen
 

@@ -22,8 +22,10 @@ end
 local function stored(object, field)
   if field == 'permits' then
     return text(object.permits)
+  elseif field == 'slots' then
+    return object.slots and object.slots.list or false
   end
-  return (field ~= 'slots' or object.slots) and call('HGET', object.meta, field) or false
+  return call('HGET', object.meta, field)
 end
 
 local function differs(object, spec)

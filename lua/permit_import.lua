@@ -1,10 +1,11 @@
 -- Restores an object that Redis has lost, from its last status: its epoch, each lease for one more ttl, and a
 -- completion. No key and no slot is granted during `delay`. The `members` of a holder are names, one on each line.
 -- KEY: object
--- ARGV: owner labels within delay (field value)* + state (field value)* (+ holders|holds (field value)*)*
+-- ARGV: owner labels within delay (field value)* + state (field value)* (+ holders|holds|competitors (field value)*)*
 -- REPLY: code next_change_ms
 -- GUARANTEE: acts only where no such object exists; restores no lease released and no epoch ended since.
 
+--@import competitors: competitors
 --@import finish: finish, next_moment
 --@import guests: pod_fields
 --@import hold_records: hold_records
@@ -20,6 +21,7 @@
 --@import requests: leave_queue
 --@import restore: read_lost, restore
 --@import retries: recall
+--@import slots: slots
 
 -- True if the holder, or one of its members, released the lease while the object was missing; that left a tombstone.
 local function was_released(object, lease, member)
@@ -105,6 +107,7 @@ local function revive(object, lost)
     object.done, lost.state.sealed, lost.state.result = lost.state.done, '', lost.state.result or ''
   end
   records.write(object.meta, lost.state)
+  slots.define(object, lost.spec.slots) -- with their pauses
   local delay = math.max(lost.delay, object.keyed and object.window or 0)
   if delay > 0 and object.slots then
     pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
@@ -125,6 +128,11 @@ local function revive(object, lost)
     if hold.lock and hold.holder and hold.state and may_go_on() then
       hold_records.restore(hold)
       object.token = math.max(object.token, tonumber(hold.token) or 0)
+    end
+  end
+  for _, competitor in ipairs(lost.lists.competitors or {}) do
+    if competitor.name and may_go_on() then
+      competitors.put(object, competitor)
     end
   end
   set(object, 'token', text(object.token))

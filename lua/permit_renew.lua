@@ -1,8 +1,10 @@
 -- Renews a live lease for a member, or without one for all: it ends `ttl` from now, unless another member's end is
--- later. With its token, this also confirms a grant made to a waiter.
+-- later. With its token, this also confirms a grant made to a waiter. A lease that `ends_with_pod` is also renewed
+-- long after its `maxHold`: the controller deletes that pod, whose grace period may have any length.
 -- KEY: object
--- ARGV: holder token ttl member?
+-- ARGV: holder token ttl member? ends_with_pod?
 -- REPLY: code next_change_ms token expires_in_ms permits slots?
+-- REPLY: `refused` has the `maxHold` in place of expires_in_ms
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
 
 --@import finish: finish
@@ -12,6 +14,7 @@
 --@import journal: announce
 --@import keys: USES
 --@import leases: moment_after, set_expiry
+--@import max_hold: max_hold
 --@import member_lists: client_of
 --@import membership: membership
 --@import permits: STARTED, conclude, object_for
@@ -45,7 +48,8 @@ local function may_join(lease, member)
   return not has_left and not membership.is_crowded(lease, member)
 end
 
-local function renew(object, holder, token, asked, member)
+local function renew(object, holder, token, asked, member, ends_with_pod)
+  local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
   local held = call('ZSCORE', object.leases, holder)
   if not held then
     return {object.epoch and LOST or ABSENT, -1, '', 0, 0}
@@ -54,6 +58,8 @@ local function renew(object, holder, token, asked, member)
   if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
     or member and member ~= lease.only_member and not may_join(lease, member) then
     return {LOST, -1, lease and lease.token or '', 0, 0}
+  elseif is_refused then
+    return {REFUSED, -1, lease.token, object.features.maxhold, 0}
   end
   local ttl = asked < 0 and lease.ttl or asked
   local moment = moment_after(ttl)
@@ -79,9 +85,9 @@ operation('permit_renew', FREES, function()
   if object.window then
     return {RENEWED, -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
-  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4])
+  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ARGV[5])
   -- After a confirmation, nothing has become free, and no end is earlier.
-  if is_plain and object.expiry_before > NOW and not object.has_new_spec then
+  if is_plain and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
     conclude(object)
     announce(object)
     return reply

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from konductor_core.models.base import Column, Shape, count, nested_spec
-from konductor_core.models.permits import LockSpec, PermitStatus
+from konductor_core.models.permits import LimitedLockSpec, PermitStatus
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import Kind
 
@@ -19,7 +19,7 @@ LeasePhase = Literal["Available", "Held", "Paused"]
 
 
 @dataclass(frozen=True, slots=True)
-class LeaseSpec(LockSpec):
+class LeaseSpec(LimitedLockSpec):
     """The spec of a lease object, which has one holder at a time."""
 
     kind: ClassVar[Kind] = Kind.LEASE

@@ -23,18 +23,33 @@ from konductor_core.models.holds import Hold
 from konductor_core.models.objects import Status
 from konductor_core.models.pauses import Pause
 from konductor_core.models.storing import restored, stored
-from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
+from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS, SECOND
 from konductor_core.values.names import PRIORITY_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["ABOUT_MAX_BYPASS", "Holder", "LeaseMember", "LockSpec", "NamespaceUse", "PermitStatus", "Policy", "Waiter"]
+__all__ = [
+    "ABOUT_MAX_BYPASS",
+    "MAX_HOLD",
+    "Holder",
+    "LeaseMember",
+    "LimitedLockSpec",
+    "LockSpec",
+    "NamespaceUse",
+    "PermitStatus",
+    "Policy",
+    "Waiter",
+]
 
 Policy = Literal["Strict", "Backfill"]
 
 ABOUT_MAX_BYPASS: Final = (
     "No request passes a waiter that is older than this, whatever its priority. The default is 1m; forever is no limit."
+)
+MAX_HOLD: Final = duration(
+    "The longest time from a grant until its holder is stopped and counts as failed. The default is no limit.",
+    minimum_ms=SECOND,
 )
 
 
@@ -55,6 +70,13 @@ class LockSpec(Spec):
     max_bypass_ms: int = field(
         default=MAX_BYPASS, kw_only=True, metadata=limit(ABOUT_MAX_BYPASS, sparse=True) | stored("bypass")
     )
+
+
+@dataclass(frozen=True, slots=True)
+class LimitedLockSpec(LockSpec):
+    """The spec of a lock or lease, which may limit how long it is held. A once has no such limit."""
+
+    max_hold_ms: int | None = field(default=None, kw_only=True, metadata=MAX_HOLD)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,6 +128,10 @@ class Holder(Model):
         default=False, metadata=flag("True if konductor.io/hold-until keeps it between pods.", sparse=True) | restored()
     )
     superseded_by: str = field(default="", metadata=text("The newer holder that has asked it to stop.", sparse=True))
+    due_ms: int | None = field(default=None, metadata=moment("The time at which it reaches maxHold.", name="dueAt"))
+    overdue_ms: int | None = field(
+        default=None, metadata=moment("When it was asked to stop for maxHold.", name="overdueAt") | restored()
+    )
 
     @property
     def users(self) -> tuple[LeaseMember, ...]:
@@ -179,6 +205,11 @@ class PermitStatus(Status):
     def pause(self) -> Pause | None:
         """The pause that ends last; None unless it is paused."""
         return self.pauses[0] if self.pauses else None
+
+    @property
+    def max_hold_ms(self) -> int | None:
+        """The `maxHold` of its spec; None without one, and for a once."""
+        return getattr(self.spec, "max_hold_ms", None)
 
     @property
     def first(self) -> Holder | None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, Literal
 
 from konductor_core.models.base import Column, nested_spec
-from konductor_core.models.permits import LockSpec, PermitStatus
+from konductor_core.models.permits import LimitedLockSpec, PermitStatus
 from konductor_core.values.amounts import MODE_PERMITS
 from konductor_core.values.identity import Kind
 
@@ -16,7 +16,7 @@ RWMutexPhase = Literal["Unlocked", "ReadLocked", "WriteLocked", "Paused"]
 
 
 @dataclass(frozen=True, slots=True)
-class RWMutexSpec(LockSpec):
+class RWMutexSpec(LimitedLockSpec):
     """The spec of an RWMutex. Each reader holds one permit, a writer all of them."""
 
     kind: ClassVar[Kind] = Kind.RWMUTEX

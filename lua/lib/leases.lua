@@ -108,6 +108,18 @@ local function count_transition(object, holder)
   end
 end
 
+-- Returns what the event of a grant has beyond the usual fields. Most pods hold under their own name.
+local function grant_fields(ask)
+  local fields = {}
+  if ask.pod ~= '' and ask.pod ~= ask.holder then
+    fields[#fields + 1], fields[#fields + 2] = 'pod', ask.pod
+  end
+  if ask.since then
+    fields[#fields + 1], fields[#fields + 2] = 'waited', text(math.max(0, NOW - ask.since))
+  end
+  return fields
+end
+
 -- Gives a counted lease its token, its slots and its hash. `ask` is the request: id, holder, ttl, owner fields. Returns
 -- the token.
 local function describe_lease(object, ask, permits, moment, claimed)
@@ -133,7 +145,7 @@ local function describe_lease(object, ask, permits, moment, claimed)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
-  record(object, 'granted', ask.holder, token, count, ends, '', named)
+  record(object, 'granted', ask.holder, token, count, ends, '', named, grant_fields(ask))
   return token
 end
 

@@ -2,6 +2,9 @@
 -- nothing of an object that has them. So its field `permits` is 0, and `limit` has the number. If `permits` is not 0
 -- beside a `limit`, an earlier release has defined the object since: that number counts, and the slots are gone. A
 -- pause stays, but earlier releases have ignored it until now, and its reason says so.
+--
+-- One earlier release knows slots, but not their pauses. So `slots` and `limit` leave paused slots out, and `allslots`
+-- and `alllimit` have the spec. `narrowed` repeats the former two: if they differ, that release has written a new spec.
 
 --@import journal: set
 --@import keys: keys
@@ -31,33 +34,60 @@ function limits.load(object, limit, paused)
   object.limit, object.is_hidden = limit, limit and object.permits == 0
   object.was_exposed = limit and not object.is_hidden
   if object.is_hidden then
-    object.permits = tonumber(limit) or 0
-    slots.load(object, unpack(weigh({object.features.slots or false, call('HGET', object.meta, 'idle')})))
+    local list = weigh({object.features.slots or false})[1]
+    local stored = weigh(call('HMGET', object.meta, 'idle', 'narrowed', 'alllimit', 'allslots'))
+    object.narrowed = stored[2]
+    if list and object.narrowed == limit .. ' ' .. list then
+      object.limit, list, object.is_narrowed = stored[3], stored[4], true
+    end
+    object.permits = tonumber(object.limit) or 0
+    slots.load(object, list, stored[1])
   end
   pauses.load(object, paused)
 end
 
+-- Hides the paused slots from earlier releases, or shows them again.
+local function narrow(object)
+  local state = object.slots
+  local has_pauses = state.lines ~= ''
+  if not (has_pauses or object.narrowed) or object.is_narrowed and not object.changed then
+    return
+  end
+  local limit, list = text(math.min(object.permits, #state.usable)), table.concat(state.usable, ' ')
+  call('HDEL', object.meta, 'narrowed', 'alllimit', 'allslots')
+  set(object, 'limit', limit)
+  set(object, 'slots', list)
+  if has_pauses then
+    call('HSET', object.meta, 'narrowed', limit .. ' ' .. list, 'alllimit', object.limit, 'allslots', state.list)
+  end
+end
+
 -- Hides the permits from earlier releases, or shows them again. Keys copy that from a new version of their parent.
-function limits.save(object)
-  if not object.own_pause then
-    pauses.remove(object)
-  elseif object.was_exposed then
-    pauses.note_gap(object)
-  end
+local function hide(object)
   local limit = (object.slots or object.pause) and text(object.permits) or false
-  if object.slots then
-    slots.save(object)
-  end
   if limit == (object.limit or false) and (object.is_hidden or not limit) then
     return
   end
   if not object.slots then
-    call('HDEL', object.meta, 'limit', 'slots', 'idle')
+    call('HDEL', object.meta, 'limit', 'slots', 'idle', 'slotpauses', 'alllimit', 'allslots')
   end
   set(object, 'permits', limit and '0' or text(object.permits))
   set(object, 'limit', limit or nil)
   object.limit, object.is_hidden, object.changed = limit, limit, true
   if object.keyed and not object.parent then
     keys.renew_version(object)
+  end
+end
+
+function limits.save(object)
+  if not object.own_pause then
+    pauses.remove(object)
+  elseif object.was_exposed then
+    pauses.note_gap(object)
+  end
+  hide(object)
+  if object.slots then
+    slots.save(object)
+    narrow(object)
   end
 end

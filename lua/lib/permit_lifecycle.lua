@@ -1,9 +1,10 @@
 -- Starts and ends the epochs of objects that grant permits, and gives them their specs.
 
+--@import competitors: competitors
 --@import journal: record, save, wake
 --@import key_lists: key_lists
 --@import keys: keys
---@import names: acquire_keys, lease_key
+--@import names: acquire_keys, index_key, lease_key
 --@import pauses: pauses
 --@import permits: drop_lease, entry_of, lifecycle
 --@import plain: plain
@@ -15,7 +16,8 @@
 
 do
   local BATCH = 500
-  local STATE_OF = {cap = 'several', conflict = 'latest'} -- fields of the hash that go with those of the spec
+  local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
+  local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'} -- fields that go with those of the spec
 
   -- Ends all leases without a message to their holders: their next renewal answers `lost`. Those of keys end with the
   -- epoch, unless they have no end. Returns false if there are more than one call may end; the client then repeats it.
@@ -65,17 +67,18 @@ do
     return #holders < BATCH
   end
 
-  -- Deletes the object of a custom resource but for its leases and its pause. A successor that is created within a
-  -- minute takes them over; until then, holders can renew and release. Returns false if there are too many.
+  -- Deletes the object of a custom resource but for its leases, its pause and the lists of its keys. A successor that
+  -- is created within a minute takes them over; until then, holders can renew and release. Returns false if there are
+  -- too many.
   function lifecycle.leave_leases(object)
     if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
       return false
     end
-    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, 'shared', 'latest', 'paused')
+    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, unpack(PASSED_ON))
     call('UNLINK', object.meta)
     call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
       unpack(object.window and {'window', text(object.window)} or {}))
-    for i, field in ipairs({'shared', 'latest', 'paused'}) do
+    for i, field in ipairs(PASSED_ON) do
       if kept[i] then
         call('HSET', object.meta, field, kept[i])
       end
@@ -83,6 +86,8 @@ do
     for _, part in ipairs({object.meta, object.leases, object.weights}) do
       call('PEXPIRE', part, MEMORY_TTL)
     end
+    call('SREM', index_key(), object.id)
+    key_lists.leave(object.meta)
     return true
   end
 
@@ -97,6 +102,7 @@ do
     for _, part in ipairs({object.meta, object.leases, object.weights}) do
       call('PERSIST', part)
     end
+    key_lists.take_over(object.meta)
     call('HSET', object.meta, 'former', former)
   end
 
@@ -110,7 +116,9 @@ do
     else
       lifecycle.drop_leases(object)
       call('UNLINK', object.leases, object.weights)
-      call('HDEL', object.meta, 'former', 'latest', 'paused')
+      call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
+      slots.define(object, object.slots and object.slots.list)
+      competitors.clear(object)
       pauses.load(object, false)
       object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
     end
@@ -171,7 +179,7 @@ do
   -- Gives the object a spec, which includes its owner and labels.
   function lifecycle.write_spec(object, spec)
     records.write(object.meta, spec)
-    local unset = {}
+    local unset = {'narrowed'}
     for _, field in ipairs(FIELDS.permit_spec) do
       if not spec[field] then
         unset[#unset + 1] = field

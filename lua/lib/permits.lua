@@ -22,7 +22,7 @@ local TYPES = {
   leases = 'zset', weights = 'hash', queue = 'zset', ageing = 'zset', waiting = 'hash', events = 'stream',
 }
 
--- The functions that create, update and clear an object. lib/permit_lifecycle adds them.
+-- The functions that create, update and clear an object. lib/permit_lifecycle and lib/max_hold add them.
 local lifecycle = {}
 
 -- In place of the time to a lease's end: the request counts as a start, which is neither renewed nor released.
@@ -270,6 +270,9 @@ local function open(id, meta, use)
     look(object)
   end
   keys.follow(object, use, lifecycle)
+  if features.maxhold and object.epoch then
+    lifecycle.review_leases(object)
+  end
   return object
 end
 

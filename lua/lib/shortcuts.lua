@@ -42,6 +42,11 @@ local function note_member(twin, pod, uid, node, client)
   call('HSET', twin, unpack(fields))
 end
 
+local function record_grant(meta, holder, token, ends, ...)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
+    'token', token, 'permits', '1', 'detail', ends, 'name', '', ...)
+end
+
 local function acquire_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
   local id, holder, asked, client, installation = args[1], args[2], args[5], client_in(args)
@@ -73,8 +78,11 @@ local function acquire_shortcut(meta, args)
     note_pod(prefix, args[7], installation)
   end
   call('PEXPIREAT', twin, ends)
-  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
-    'token', token, 'permits', '1', 'detail', ends, 'name', '')
+  if args[6] == '' or args[6] == holder then
+    record_grant(meta, holder, token, ends)
+  else
+    record_grant(meta, holder, token, ends, 'pod', args[6])
+  end
   call('HSET', meta, 'token', token, 'grants', text(grants + 1), 'calm', NOW + ttl < calm and ends or m[1])
   announce_at(prefix, kind .. '/' .. name, now)
   return {GRANTED, -1, token, ttl}

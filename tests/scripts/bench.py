@@ -75,6 +75,8 @@ class Reply:
     permits: int | None = None
     must_ask: int = 0
     replaceable: int = 0
+    limited: int = 0
+    overdue: int = 0
     retry_after_ms: int = -1
     share: int = 0
     cap: int = 0
@@ -82,7 +84,10 @@ class Reply:
     overtaken_by: str = ""
     predecessor: str = ""
     own_hold: str = ""
+    held_by: str = ""
     pause: str = ""
+    inherits_pause: int = 0
+    paused_slots: str = ""
     slots: tuple[str, ...] = ()
 
     @property

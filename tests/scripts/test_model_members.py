@@ -16,10 +16,12 @@ from tests.scripts.model_members import TTL, MembersModel, Pod
 class Run:
     """`waiting` and `working` have the requests of the pods that live."""
 
-    def __init__(self, bench, on_conflict, seed):
+    def __init__(self, bench, on_conflict, seed, max_hold=None):
         self.bench, self.random, self.model = bench, random.Random(seed), MembersModel(on_conflict)
         self.mutex = bench.k.mutex("x")
-        self.mutex.define(TTL / 1000, on_conflict=on_conflict, max_bypass=0)
+        self.mutex.define(TTL / 1000, on_conflict=on_conflict, max_bypass=0, max_hold=max_hold)
+        if max_hold:
+            self.model.max_hold = max_hold * 1000
         self.waiting, self.working, self.tokens, self.count = {}, {}, {}, 0
 
     def joins(self):
@@ -50,9 +52,11 @@ class Run:
             del self.working[self.random.choice(sorted(self.working))]
 
     def time_passes(self):
-        for name, (request, token) in self.working.items():
-            assert request.renew(token) == "renewed"
-            self.model.renew(name)
+        for name, (request, token) in list(self.working.items()):
+            code = request.renew(token)
+            assert code == self.model.renew(name)
+            if code != "renewed":
+                del self.working[name]
         self.bench.clock.advance(16_001)
         self.model.now += 16_001
 
@@ -89,6 +93,7 @@ class Run:
         assert [each.holder for each in status.waiters] == list(self.model.queue)
         found = [(h.holder, sorted(m.pod for m in h.users), h.hold, bool(h.superseded_by)) for h in status.holders]
         assert found == ([(lease.holder, self.model.members, lease.is_hold, lease.is_stopped)] if lease else [])
+        assert not lease or bool(status.first.overdue_ms) == (lease.overdue <= self.model.now)
         assert {request.holder for request, _ in self.working.values()} <= {each[0] for each in found}
         assert list(self.tokens.values()) == sorted(set(self.tokens.values()))
 
@@ -104,3 +109,16 @@ def test_members_that_join_leave_and_die(fake, on_conflict, seed):
         step()
         run.compare()
     assert run.model.grants > 0
+
+
+@pytest.mark.parametrize("on_conflict", ["Queue", "Skip", "KeepNewest", "Replace"])
+@pytest.mark.parametrize("seed", range(100 if DEEP else 2))
+@pytest.mark.extended(after=2)
+def test_members_that_hang_under_a_max_hold(fake, on_conflict, seed):
+    fake.kind = Kind.MUTEX
+    run = Run(fake, on_conflict, seed, max_hold=20)
+    steps = {run.joins: 6, run.leaves: 1, run.gives_up: 2, run.time_passes: 8, run.controller_looks: 3}
+    for step in run.random.choices([*steps], [*steps.values()], k=80):
+        step()
+        run.compare()
+    assert any(event.type == "overdue" for event in run.mutex.events(500))

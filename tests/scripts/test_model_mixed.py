@@ -42,6 +42,7 @@ class Run:
         self.waiting, self.working, self.count = [], [], 0
         self.paused, self.limits, self.cap = set(), {DEPLOY: 1}, None
         self.leases, self.last_token = {ref: {} for ref in OBJECTS}, dict.fromkeys(OBJECTS, 0)
+        self.slots, self.paused_slots = set(), set()
         self.wishes, self.grants = {}, 0
         self.handle(DEPLOY).define(TTL / 1000, on_conflict=self.random.choice(["Queue", "KeepNewest", "Replace"]))
         self.changes_keys()
@@ -61,6 +62,20 @@ class Run:
         slots = self.random.sample(["x", "y", "z"], self.random.randint(1, 3))
         self.handle(DBS).define(slots=slots, ttl=TTL / 1000)
         self.limits[DBS] = len(slots)
+        self.slots = set(slots)
+        self.paused_slots &= self.slots
+
+    def pauses_slot(self):
+        self.paused_slots.add(slot := self.random.choice(sorted(self.slots)))
+        self.handle(DBS).pause(slot=slot)
+
+    def resumes_slot(self):
+        if self.paused_slots:
+            self.paused_slots.remove(slot := self.random.choice(sorted(self.paused_slots)))
+            self.handle(DBS).resume(slot=slot)
+
+    def free_slots(self):
+        return self.slots - self.paused_slots - {slot for lease in self.leases[DBS].values() for slot in lease.slots}
 
     def pauses(self):
         self.paused.add(ref := self.random.choice([API, *OBJECTS]))
@@ -174,6 +189,7 @@ class Run:
         if new:
             self.grants += len(new)
             assert not self.is_paused(ref)
+            assert self.paused_slots.isdisjoint(slot for lease in new for slot in lease.slots)
             assert sum(lease.permits for lease in status.holders) <= self.limits[ref]
             assert min(lease.token for lease in new) > self.last_token[ref]
             self.last_token[ref] = max(leases)
@@ -197,6 +213,7 @@ class Run:
             assert any(
                 self.is_paused(ref)
                 or sum(lease.permits for lease in self.leases[ref].values()) + permits > self.limits[ref]
+                or (ref == DBS and permits > len(self.free_slots()))
                 or self.used(ref, holder) + permits > self.most(ref)
                 or any(ref in rival.wanted for rival in rivals)
                 for ref, permits in member.wanted.items()
@@ -204,7 +221,8 @@ class Run:
 
     def ends(self):
         """All waiters get their turn, and nothing stays."""
-        while self.paused:
+        while self.paused or self.paused_slots:
+            self.resumes_slot()
             self.resumes()
         for _ in range(len(self.waiting) + 5):
             while self.working:
@@ -222,6 +240,7 @@ def test_all_features_at_once(fake, seed):
     run = Run(fake, seed)
     steps = {run.comes: 9, run.leaves: 7, run.gives_up: 1, run.dies: 1, run.time_passes: 2, run.has_outage: 1}
     steps |= {run.changes_keys: 3, run.changes_slots: 1, run.pauses: 1.5, run.resumes: 3}
+    steps |= {run.pauses_slot: 1.5, run.resumes_slot: 1.5}
     for step in run.random.choices(list(steps), list(steps.values()), k=60):
         step()
         run.check()

@@ -40,7 +40,7 @@ local moment_scores = {
 }
 local moment_fields = {
   'calm', 'watched', 'created', 'deadline', 'opened', 'failed', 'progress', 'since', 'aged', 'look', 'probed',
-  'evaluated', 'asked', 'offered', 'guarded', 'told', 'resumes', 'wanted',
+  'evaluated', 'asked', 'offered', 'guarded', 'told', 'resumes', 'wanted', 'oldest', 'overdue',
 }
 
 for _, key in ipairs(redis.call('KEYS', 'konductor:*')) do
@@ -62,6 +62,13 @@ for _, key in ipairs(redis.call('KEYS', 'konductor:*')) do
     local ends, rest = string.match(redis.call('HGET', key, 'paused') or '', '^(%d+)(.*)')
     if ends then
       redis.call('HSET', key, 'paused', text(tonumber(ends) - shift) .. rest)
+    end
+    local lines, newline = redis.call('HGET', key, 'slotpauses'), string.char(10)
+    if lines then
+      local aged = string.gsub(newline .. lines, '(' .. newline .. '%S+ )(%d+)', function(slot, moment)
+        return slot .. text(tonumber(moment) - shift)
+      end)
+      redis.call('HSET', key, 'slotpauses', string.sub(aged, 2))
     end
     for _, field in ipairs(fields) do
       local value = tonumber(redis.call('HGET', key, field) or '')

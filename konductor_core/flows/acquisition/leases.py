@@ -68,7 +68,16 @@ def prolong(lease: LeaseState, ttl_ms: int | None = None) -> Flow[None]:
 def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None) -> Flow[LeaseState]:
     if not sent and now < lease.deadline:
         lease.pending_until = reliable_until(now, lease.ttl_ms)
-    renewed = yield from renew(lease.keys, lease.holder, lease.token, lease.ttl_ms, seconds, sent, member=lease.member)
+    renewed = yield from renew(
+        lease.keys,
+        lease.holder,
+        lease.token,
+        lease.ttl_ms,
+        seconds,
+        sent,
+        member=lease.member,
+        ends_with_pod=lease.ends_with_pod,
+    )
     lease.is_claim, lease.pending_until, lease.failure = False, -math.inf, ""
     return renewed
 

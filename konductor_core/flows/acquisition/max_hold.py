@@ -1,0 +1,37 @@
+"""`maxHold`: a holder learns that its lease is overdue. `lua/lib/max_hold.lua` decides that."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.errors import KonductorError, Unavailable
+from konductor_core.flows.protocol.steps import Call, Clock, Flow, Sleep
+from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.values.durations import HEARTBEAT, SECOND
+
+if TYPE_CHECKING:
+    from konductor_core.flows.acquisition.permits import LeaseState
+
+__all__ = ["await_overdue"]
+
+TIME_LEFT: Final = FUNCTIONS["permit_time_left"]
+RETRY: Final = 1.0
+"""Seconds between two looks while Redis is away."""
+
+
+def await_overdue(lease: LeaseState) -> Flow[int]:
+    """Return the limit in ms once a lease has exceeded it. Return 0 when told to stop, or after the lease's end."""
+    pause = 0.0
+    while not (yield Sleep(pause)) and not lease.reason and not lease.has_expired((yield Clock())):
+        try:
+            _, left_ms, limit_ms = (yield Call(TIME_LEFT, lease.keys.meta, (lease.holder, lease.token))).reply
+        except KonductorError as error:
+            if not (isinstance(error, Unavailable) and error.passing):
+                break
+            pause = RETRY
+            continue
+        if left_ms == 0:
+            return int(limit_ms)
+        # The spec may get a limit, or a lower one.
+        pause = (HEARTBEAT if left_ms < 0 else min(left_ms, HEARTBEAT)) / SECOND
+    return 0

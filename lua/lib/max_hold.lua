@@ -1,0 +1,72 @@
+-- `maxHold`: a lease that has lasted so long since its grant becomes overdue, which asks its holder to stop. Nothing
+-- here ends a lease that has a member. The object's field `oldest` is a time before which no other lease was granted.
+
+--@import hold_records: hold_records
+--@import holds: holds
+--@import journal: record, set
+--@import membership: membership
+--@import names: lease_key
+--@import permits: in_use, lifecycle
+--@export max_hold
+
+local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
+local REVIEWED = 1000 -- further leases become overdue when they are renewed
+
+local max_hold = {}
+
+-- Asks a holder to stop. Its hold ends, so that the lease does not outlast the pods that it has now.
+local function mark(object, holder)
+  local lease = membership.read(object, holder)
+  membership.set(lease, 'overdue', text(NOW))
+  record(object, 'overdue', holder, lease.token, '', object.features.maxhold)
+  if lease.hold then
+    holds.finish(hold_records.load(object, holder), 'MaxHoldExceeded')
+  end
+end
+
+-- Returns when a lease has become overdue, or will. Marks it if that is now.
+function max_hold.check(object, holder)
+  local limit = tonumber(object.features.maxhold)
+  local times = limit and call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold') or {}
+  local since, overdue = tonumber(times[1] or ''), tonumber(times[2] or '')
+  if overdue and not times[3] then -- functions of earlier releases let a hold take up an overdue lease
+    return math.min(overdue, NOW)
+  elseif not since then
+    return math.huge
+  elseif since + limit > NOW then
+    return since + limit
+  end
+  mark(object, holder)
+  return NOW
+end
+
+function max_hold.is_out_of_time(object, holder)
+  return max_hold.check(object, holder) + STOP_TIME <= NOW
+end
+
+-- Returns the earliest moment at which another lease of an object can become overdue.
+function max_hold.next_moment(object)
+  local limit = object.epoch and tonumber(object.features.maxhold)
+  return limit and in_use(object) > 0 and (object.oldest or 0) + limit or math.huge
+end
+
+-- Marks the leases of an opened object that have reached the limit.
+function lifecycle.review_leases(object)
+  local limit = tonumber(object.features.maxhold)
+  object.oldest = tonumber(call('HGET', object.meta, 'oldest') or '') or 0
+  if not limit or object.oldest + limit > NOW then
+    return
+  end
+  local oldest = NOW
+  for _, holder in ipairs(members(object.leases, 0, REVIEWED)) do
+    if not may_go_on() then
+      return
+    end
+    local moment = max_hold.check(object, holder)
+    if moment > NOW then
+      oldest = math.min(oldest, moment - limit)
+    end
+  end
+  object.oldest = oldest
+  set(object, 'oldest', text(oldest))
+end
