@@ -196,6 +196,12 @@ max_bypass_option = click.option(
     metavar="DURATION",
     help="No request passes a waiter that is older than this (1m); forever is no limit.",
 )
+max_hold_option = click.option(
+    "--max-hold",
+    type=DURATION,
+    metavar="DURATION",
+    help="Stop a holder this long after its grant, and count its work as failed; by default there is no limit.",
+)
 token_option = click.option("--token", type=INTEGER, metavar="NUMBER", help="Only the lease with this fencing token.")
 ignore_not_held_option = click.option(
     "--ignore-not-held",

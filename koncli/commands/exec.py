@@ -117,6 +117,8 @@ def exec_(app: App, /, **options: Any) -> None:  # noqa: ANN401 - the arguments 
     that time. Without it, the command may take any time, and what it leaves behind is killed after the default grace.
     A command that exits after koncli got TERM leaves no process behind either.
 
+    At the --max-hold of an object, the command gets SIGTERM, and SIGKILL after the grace. The exit code is 6.
+
     The command gets the caller's environment, and KONDUCTOR_TOKEN (the fencing token), KONDUCTOR_HOLDER,
     KONDUCTOR_NAMESPACE and KONDUCTOR_LEASE_TTL.
     The name of the object is in KONDUCTOR_LEASE_SEMAPHORE, _LEASE, _MUTEX or _RWMUTEX. A semaphore

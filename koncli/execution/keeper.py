@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 LONGEST_SLEEP = 5.0
 """Seconds between two checks of the lease's end, at most; with a TTL of less than a minute, a twelfth of it."""
 RIVAL_SLEEP = 0.25
-"""The same under a mutex whose holder may be asked to stop."""
+"""The same for a holder that may be asked to stop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +44,8 @@ class Ended:
     """True if koncli itself got an interrupt from a terminal."""
     winner: str = ""
     """The newer holder for which the command was sent TERM."""
+    overdue: Lease | None = None
+    """The lease for whose `maxHold` the command was ended."""
 
     def __str__(self) -> str:
         if self.killed and self.left:
@@ -72,6 +74,7 @@ class Keeper:
         self._lost = False
         self._stopped_too_long = False
         self._winner = ""
+        self._overdue: Lease | None = None
 
     @classmethod
     def of(cls, path: str, argv: Sequence[str], say: Callable[[str], None]) -> Self:
@@ -122,7 +125,7 @@ class Keeper:
         while self._ended is None:
             self._check(leases)
             self._give_way(leases, kill=kill_replaced)
-            pause = min(longest, RIVAL_SLEEP) if any(lease.may_be_replaced for lease in leases) else longest
+            pause = min(longest, RIVAL_SLEEP) if any(lease.may_be_stopped for lease in leases) else longest
             ready, _, _ = select.select([self._channel.fileno(), self._wake], [], [], pause)
             if self._channel.fileno() in ready:
                 self._hear(leases)
@@ -130,7 +133,7 @@ class Keeper:
         signal.set_wakeup_fd(-1)
         if self._ended.lost:
             self._terminal.restore()
-        return replace(self._ended, interrupted=self._interrupted, winner=self._winner)
+        return replace(self._ended, interrupted=self._interrupted, winner=self._winner, overdue=self._overdue)
 
     def __enter__(self) -> Self:
         return self
@@ -193,12 +196,16 @@ class Keeper:
         self._late = late
 
     def _give_way(self, leases: Leases, *, kill: bool) -> None:
-        """End the command if a newer request asks for that. The leases last until all its processes have ended."""
-        is_worth_a_look = boottime() > self._unwatched_until or any(lease.may_be_replaced for lease in leases)
-        if is_worth_a_look and leases.superseded.is_set() and not self._winner:
+        """End the command for a newer request or `maxHold`. The leases last until all its processes have ended."""
+        is_worth_a_look = boottime() > self._unwatched_until or any(lease.may_be_stopped for lease in leases)
+        if is_worth_a_look and leases.superseded.is_set() and not self._winner and not self._overdue:
             self._winner = leases.superseded_by
             self._say(f"superseded by {self._winner}: sending TERM to the command")
             self._channel.send({"replaced": True, "kill": kill})
+        if is_worth_a_look and leases.overdue.is_set() and not self._overdue:
+            self._overdue = next(lease for lease in leases if lease.exceeded_ms)
+            self._say(f"the maxHold of {self._overdue.ref} has passed: the command has {self._grace:.1f}s to end")
+            self._channel.send({"replaced": True, "kill": True})
 
     # ---- the guardian
 
@@ -223,7 +230,7 @@ class Keeper:
             self._say(f"{_loss(leases)}: ending the command, and killing it in {message['ending']:.1f}s")
         elif "ended" in message and self._ended is None:
             if not message["replaced"]:  # the command had finished before the order came
-                self._winner = ""
+                self._winner, self._overdue = "", None
             self._ended = Ended(
                 code=message["ended"],
                 signal=message["signal"],

@@ -201,6 +201,10 @@ def _exit_code(ended: Ended, final: FinalCall, path: str) -> int:
         from konductor_core.flows.acquisition.refusals import superseded
 
         raise superseded(final.label, final.leases[0].holder, ended.winner)
+    if ended.overdue:
+        from konductor_core.flows.acquisition.refusals import exceeded
+
+        raise exceeded(ended.overdue.ref, ended.overdue.holder, ended.overdue.exceeded_ms)
     if ended.lost or final.lost:
         raise LeaseLost(
             f"lost the lease on {final.what_was_lost} while the command ran: {ended}",

@@ -139,9 +139,11 @@ def _page(app: App, status: Status) -> str:
 
     keys = app.handle(status.ref, whole=True).keys(KEYS_ON_PAGE)
     counted = f"{keys.total} key{'' if keys.total == 1 else 's'}, {keys.busy} in use"
-    failed = [
-        f"{key.ref.id}: {one_line(each.sentence(key.namespace))}" for key in keys.statuses for each in failures(key)[:1]
-    ]
+    failed = []
+    for key in keys.statuses:
+        urgent = [failure for failure in failures(key) if failure.needs_action]
+        if urgent:
+            failed.append(f"{key.ref.id}: {one_line(urgent[0].sentence(key.namespace))}")
     return "\n\n".join([page, counted, *([_tables(app, keys.statuses)] if keys.statuses else []), *failed])
 
 

@@ -17,6 +17,7 @@ from koncli.arguments.parameters import (
     keying_options,
     label_option,
     max_bypass_option,
+    max_hold_option,
     must_exist_option,
     name_argument,
     object_ttl_option,
@@ -31,13 +32,14 @@ from koncli.verbs.defining import define
 from koncli.verbs.holders import acting, asking
 from konductor_core.errors import InvalidInput, NotFound, quoted
 from konductor_core.values.guests import holder_in, split_guest
+from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from koncli.app import App
     from koncli.arguments.usage import Group
-    from konductor_core.values.identity import Kind, ObjectRef
+    from konductor_core.values.identity import ObjectRef
 
 
 def add_create(group: Group, kind: Kind, *, example: str, own: Sequence[click.Option] = ()) -> None:
@@ -55,6 +57,8 @@ def add_create(group: Group, kind: Kind, *, example: str, own: Sequence[click.Op
         define(app, kind, name, labels=dict(labels), **options)
 
     create.params[1:1] = own
+    if kind is not Kind.ONCE:
+        max_hold_option(create)
 
 
 def acquire(

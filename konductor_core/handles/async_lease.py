@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Protocol, 
 
 from konductor_core.drivers.tasks.runtime import AsyncFlag, check_callback, finish, outlast
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows.acquisition import conflicts, leases, permits
+from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.holding import Holding, Limited
@@ -99,6 +99,7 @@ class AsyncLease(Holding):
     _timer: asyncio.TimerHandle | None = None
     _watchdog: leases.Watchdog | None = None
     _is_lost_used = False
+    _limit_watch: _Renewal | None = None
     _rivalry: _Renewal | None = None
 
     def __init__(
@@ -122,6 +123,8 @@ class AsyncLease(Holding):
             self._start_renewal(at_once=at_once)
         if hold.may_be_replaced:
             self._watch_rivals()
+        if hold.is_limited:
+            self._watch_limit()
 
     @property
     def superseded(self) -> asyncio.Event:
@@ -142,6 +145,27 @@ class AsyncLease(Holding):
             with suppress(RuntimeError):  # no event loop runs in this thread
                 asyncio.get_running_loop()
                 self._rivalry = _Renewal(watch, self._hold.keys.name)
+        return event
+
+    @property
+    def overdue(self) -> asyncio.Event:
+        """Set when the lease has exceeded its object's `max_hold`. Stop the work then, and release the lease.
+
+        A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
+        """
+        self._hold.check_process()
+        return self._watch_limit()
+
+    def _watch_limit(self) -> asyncio.Event:
+        event: asyncio.Event = self.__dict__.setdefault("_overdue", asyncio.Event())
+
+        async def watch(task: _Renewal) -> None:
+            self._note_overdue(await self._driver.run(max_hold.await_overdue(self._hold), stop=task.stopped), event)
+
+        if self._limit_watch is None and not self._is_given_up and not self.is_start and self.is_ours:
+            with suppress(RuntimeError):  # no event loop runs in this thread
+                asyncio.get_running_loop()
+                self._limit_watch = _Renewal(watch, self._hold.keys.name)
         return event
 
     @property
@@ -209,6 +233,8 @@ class AsyncLease(Holding):
         """Stop renewing in the background."""
         self._hold.check_process()
         self._is_given_up, self._renewing = True, False
+        if self._limit_watch is not None:
+            self._limit_watch.stop()
         if self._rivalry is not None:
             self._rivalry.stop()
         if self._renewal is not None:
@@ -290,8 +316,8 @@ class AsyncLease(Holding):
             if kind is None:
                 raise
             return  # the block's own error matters more, and the TTL frees the permits
-        if kind is None and lost:
-            raise LeaseLost(f"{self._hold.keys.id} was lost while held: {self._hold.reason or leases.ENDED}")
+        if kind is None:
+            self._check_outcome(was_lost=lost)
 
 
 class _Renewal:

@@ -8,7 +8,9 @@ from copy import copy
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, overload
 
-from konductor_core.flows.acquisition.leases import expiry_reason
+from konductor_core.errors import LeaseLost
+from konductor_core.flows.acquisition.leases import ENDED, expiry_reason
+from konductor_core.flows.acquisition.refusals import exceeded
 from konductor_core.handles.caller import lease_ttl_ms
 from konductor_core.values import process
 from konductor_core.values.clock import boot_id, boottime
@@ -50,6 +52,9 @@ class Holding:
     _group_superseded: Any = None
     superseded_by = ""
     """The holder that has asked it to stop, once `superseded` is set."""
+    _group_overdue: Any = None
+    exceeded_ms = 0
+    """The `maxHold` in milliseconds that it has exceeded, once `overdue` is set."""
     _released = False
     _released_early = False
     """True if the caller has released it before the end of its block, which then has nothing to do."""
@@ -93,6 +98,11 @@ class Holding:
     def may_be_replaced(self) -> bool:
         """True if it is known to be of a mutex with `onConflict: Replace`."""
         return self._hold.may_be_replaced
+
+    @property
+    def may_be_stopped(self) -> bool:
+        """True if it is known that `superseded` or `overdue` may be set."""
+        return self._hold.may_be_replaced or self._hold.is_limited
 
     @property
     def expires_in(self) -> float:
@@ -140,6 +150,19 @@ class Holding:
             self.superseded_by = winner
             for each in filter(None, (event, self._group_superseded)):
                 each.set()
+
+    def _note_overdue(self, limit_ms: int, event: Any) -> None:  # noqa: ANN401 - of threads or of asyncio
+        if limit_ms:
+            self.exceeded_ms = limit_ms
+            for each in filter(None, (event, self._group_overdue)):
+                each.set()
+
+    def _check_outcome(self, *, was_lost: bool) -> None:
+        """Raise `LeaseLost` at the end of a block whose work must not count as a success."""
+        if self.exceeded_ms:
+            raise exceeded(self.ref, self.holder, self.exceeded_ms)
+        if was_lost:
+            raise LeaseLost(f"{self.ref} was lost while held: {self._hold.reason or ENDED}")
 
     def _noted(self, released: Released) -> Released:
         """Note the answer to a release, and return it."""

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, Type
 from konductor_core.drivers.threads.poller import poll
 from konductor_core.drivers.threads.runtime import Flag, check_callback, spawn
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
-from konductor_core.flows.acquisition import conflicts, leases, permits
+from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles.blocks import Blocks
 from konductor_core.handles.holding import Holding, Limited
@@ -83,6 +83,7 @@ class Lease(Holding):
 
     _driver: Driver
     _renewal: _Renewal | None = None
+    _limit_watch: tuple[threading.Event, Flag] | None = None
     _rivalry: tuple[threading.Event, Flag] | None = None
 
     def __init__(
@@ -106,6 +107,8 @@ class Lease(Holding):
             self._start_renewal(at_once=at_once)
         if hold.may_be_replaced:
             self._watch_rivals()
+        if hold.is_limited:
+            self._watch_limit()
 
     @property
     def superseded(self) -> threading.Event:
@@ -121,6 +124,22 @@ class Lease(Holding):
         event, stop = rivalry = self.__dict__.setdefault("_rivalry", new)
         if rivalry is new and self._may_be_superseded:
             spawn(lambda: self._note_winner(self._driver.run(conflicts.await_winner(self._hold), stop=stop), event))
+        return cast("threading.Event", event)
+
+    @property
+    def overdue(self) -> threading.Event:
+        """Set when the lease has exceeded its object's `max_hold`. Stop the work then, and release the lease.
+
+        A minute later, Redis refuses its renewals. The end of its block raises `LeaseLost`.
+        """
+        self._hold.check_process()
+        return self._watch_limit()
+
+    def _watch_limit(self) -> threading.Event:
+        new = threading.Event(), Flag()
+        event, stop = watch = self.__dict__.setdefault("_limit_watch", new)
+        if watch is new and not self._is_given_up and not self.is_start and self.is_ours:
+            spawn(lambda: self._note_overdue(self._driver.run(max_hold.await_overdue(self._hold), stop=stop), event))
         return cast("threading.Event", event)
 
     @property
@@ -195,6 +214,8 @@ class Lease(Holding):
         """Stop renewing in the background."""
         self._hold.check_process()
         self._is_given_up, self._renewing = True, False
+        if self._limit_watch is not None:
+            self._limit_watch[1].set()
         if self._rivalry is not None:
             self._rivalry[1].set()
         if self._renewal is not None:
@@ -251,8 +272,8 @@ class Lease(Holding):
             if kind is None:
                 raise
             return  # the block's own error matters more, and the TTL frees the permits
-        if kind is None and lost:
-            raise LeaseLost(f"{self._hold.keys.id} was lost while held: {self._hold.reason or leases.ENDED}")
+        if kind is None:
+            self._check_outcome(was_lost=lost)
 
 
 class _Renewal:

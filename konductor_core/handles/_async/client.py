@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 from konductor_core import flows
 from konductor_core.drivers._async.driver import AsyncDriver
@@ -12,7 +12,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.handles import _async as handles
 from konductor_core.handles.async_lease import acquiring, check_callback
 from konductor_core.handles.caller import Caller
-from konductor_core.settings.config import Settings
+from konductor_core.settings.config import CONNECTION_SETTINGS, Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import amount_of, leased_object
 from konductor_core.values.durations import timeout_ms, to_ms
@@ -39,8 +39,6 @@ if TYPE_CHECKING:
 __all__ = ["AsyncKonductor"]
 
 H = TypeVar("H", bound="AsyncHandle")
-_OF_CONNECTIONS: Final = ("redis_", "sentinel_", "connection_dir")
-"""The settings in whose place a user's client has its own arguments."""
 
 
 class AsyncKonductor:
@@ -72,9 +70,9 @@ class AsyncKonductor:
         client = None if url is None or isinstance(url, str) else describe(url, ASYNCIO)
         if settings is None:
             flags = {"redis_url": client.url if client else url, "namespace": namespace}
-            settings = Settings.load(flags, ignore=_OF_CONNECTIONS if client else ())
+            settings = Settings.load(flags, ignore=CONNECTION_SETTINGS if client else ())
         if client:
-            unset: Any = {name: None for name in Settings._fields if name.startswith(_OF_CONNECTIONS)}
+            unset: Any = {name: None for name in Settings._fields if name.startswith(CONNECTION_SETTINGS)}
             unset |= {"redis_url": client.url, "redis_username": client.arguments.get("username")}
             settings = settings._replace(**unset, url_from="the client")
         if call_timeout is not None:

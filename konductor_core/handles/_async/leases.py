@@ -64,6 +64,16 @@ class AsyncLeases(Holdings[AsyncLease]):
                 event.set()
         return event
 
+    @property
+    def overdue(self) -> asyncio.Event:
+        """Set once one of the leases has exceeded its object's `max_hold`."""
+        event: asyncio.Event = self.__dict__.setdefault("_overdue", asyncio.Event())
+        for lease in self:
+            lease._group_overdue = event  # noqa: SLF001 - our own
+            if lease.overdue.is_set():
+                event.set()
+        return event
+
     async def renew(self, ttl: Duration | None = None) -> Self:
         """Renew each lease. Raises `LeaseLost` if one is lost, or `Unavailable`, after all were tried."""
         errors = []

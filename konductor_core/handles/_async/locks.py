@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from konductor_core import models
+from konductor_core.errors import InvalidInput
 from konductor_core.handles._async.pauses import AsyncPausable
 from konductor_core.handles._async.permits import AsyncGuardedHandle, AsyncPermitHandle
 from konductor_core.handles.async_lease import AsyncGuard, acquiring, serve_until_lost
 from konductor_core.handles.caller import keying, lease_ttl_ms
 from konductor_core.values.amounts import MODE_PERMITS
-from konductor_core.values.durations import limit_ms
+from konductor_core.values.durations import limit_ms, to_ms
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -33,10 +34,16 @@ EARLY: Final = 0.25
 """The fraction of the TTL that a leader has left to stop in when its lease cannot be renewed."""
 
 
-def _limits(ttl: Duration | None, max_bypass: Duration | None) -> dict[str, Any]:
-    """Return the fields of a spec for those of the two that are given."""
-    given = {} if ttl is None else {"ttl_ms": lease_ttl_ms(ttl, endless=True)}
-    return given if max_bypass is None else given | {"max_bypass_ms": limit_ms(max_bypass, what="max bypass")}
+def _limits(ttl: Duration | None, max_bypass: Duration | None, max_hold: Duration | None) -> dict[str, Any]:
+    """Return the fields of a spec for those of the three that are given."""
+    given = {}
+    if ttl is not None:
+        given["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
+    if max_bypass is not None:
+        given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
+    if max_hold is not None:
+        given["max_hold_ms"] = to_ms(max_hold, what="max hold")
+    return given
 
 
 class AsyncLockHandle(AsyncPermitHandle):
@@ -47,17 +54,20 @@ class AsyncLockHandle(AsyncPermitHandle):
         ttl: Duration | None = None,
         *,
         max_bypass: Duration | None = None,
+        max_hold: Duration | None = None,
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
         owner: str = "cli",
     ) -> Defined:
-        """Create the object, or update it. `max_bypass`, `keyed` and `key_ttl` are those of `AsyncSemaphore.define`.
+        """Create the object, or update it. The arguments are those of `AsyncSemaphore.define`.
 
         Raises `InvalidInput`, `Owned`.
         """
+        if max_hold is not None and self.kind is Kind.ONCE:
+            raise InvalidInput("a once has no max_hold", hint="let its task hold a mutex that has one")
         spec = cast("type[LockSpec]", models.SPECS[self.kind])
-        given = _limits(ttl, max_bypass) | keying(keyed=keyed, key_ttl=key_ttl)
+        given = _limits(ttl, max_bypass, max_hold) | keying(keyed=keyed, key_ttl=key_ttl)
         return await self.define_spec(spec(**given), labels, owner)
 
     async def define_spec(
@@ -78,6 +88,7 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         *,
         on_conflict: OnConflict = "Queue",
         max_bypass: Duration | None = None,
+        max_hold: Duration | None = None,
         keyed: bool = False,
         key_ttl: Duration | None = None,
         labels: Mapping[str, str] | None = None,
@@ -88,7 +99,7 @@ class AsyncMutex(AsyncLockHandle, AsyncGuardedHandle):
         `on_conflict` is what a request does that finds it held: with `Skip` it ends at once, with `KeepNewest` it ends
         older waiters, and with `Replace` it also asks the holder to stop.
         """
-        given = _limits(ttl, max_bypass) | keying(keyed=keyed, key_ttl=key_ttl)
+        given = _limits(ttl, max_bypass, max_hold) | keying(keyed=keyed, key_ttl=key_ttl)
         return await self.define_spec(models.MutexSpec(on_conflict=on_conflict, **given), labels, owner)
 
     @acquiring

@@ -151,16 +151,18 @@ class AsyncPermitHandle(AsyncHandle):
         ttl: Duration,
         expires_in: float,
         on_lost: Callable[[AsyncLease], object] | None = None,
+        ends_with_pod: bool = False,
     ) -> AsyncLease:
         """Take over a lease that another process acquired: renew it now, and keep it renewed.
 
         `expires_in` is the time until it expires, in seconds, infinite for a lease without an end. If it was lost
-        before, `AsyncLease.lost` is set soon.
+        before, `AsyncLease.lost` is set soon. Only a pod's keeper sets `ends_with_pod`, for the leases of annotations.
         """
         check_callback(on_lost, "on_lost")
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
         hold = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
         hold.deadline, hold.member = now + expires_in, self._caller.member
+        hold.ends_with_pod = ends_with_pod
         return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
 
     async def report_lost(self, holder: str, token: int, detail: str = "") -> None:
@@ -169,12 +171,19 @@ class AsyncPermitHandle(AsyncHandle):
         await self._run(lambda keys: flows.leases.report_lost(keys, holder, token, detail))
 
     async def renew(
-        self, holder: str | None = None, token: int | None = None, ttl: Duration | None = None
+        self,
+        holder: str | None = None,
+        token: int | None = None,
+        ttl: Duration | None = None,
+        *,
+        ends_with_pod: bool = False,
     ) -> AsyncLease:
         """Renew a lease for all its members. A `ttl` of None keeps its TTL. Raises `LeaseLost`, `NotFound`."""
         ttl_ms = None if ttl is None else self._caller.ttl_ms(ttl)
         holder, member = self.holder_name(holder), self._caller.member
-        flow = partial(flows.permits.renew, holder=holder, token=token, ttl_ms=ttl_ms, member=member)
+        flow = partial(
+            flows.permits.renew, holder=holder, token=token, ttl_ms=ttl_ms, member=member, ends_with_pod=ends_with_pod
+        )
         return AsyncLease(self._driver, await self._run(flow))
 
     async def release(self, holder: str | None = None, token: int | None = None) -> Released:
@@ -219,6 +228,7 @@ class AsyncSemaphore(AsyncGuardedHandle):
         policy: Policy = "Strict",
         max_bypass: Duration | None = None,
         *,
+        max_hold: Duration | None = None,
         window: Duration | None = None,
         max_per_namespace: int | None = None,
         slots: Sequence[str] = (),
@@ -232,8 +242,8 @@ class AsyncSemaphore(AsyncGuardedHandle):
 
         With a `window`, it grants at most `permits` in any time of that length. No namespace uses more than
         `max_per_namespace`. `slots` names the permits, and is their default number. A `keyed` one has a state for each
-        key, forgotten `key_ttl` after its last use; `overrides` maps keys to other numbers of permits. Raises
-        `InvalidInput`, `Owned`.
+        key, forgotten `key_ttl` after its last use; `overrides` maps keys to other numbers of permits. A holder is
+        asked to stop `max_hold` after its grant. Raises `InvalidInput`, `Owned`.
         """
         given: dict[str, Any] = {"permits": permits, "policy": policy, **keying(keyed=keyed, key_ttl=key_ttl)}
         if overrides and not hasattr(overrides, "items"):
@@ -243,6 +253,8 @@ class AsyncSemaphore(AsyncGuardedHandle):
             given["ttl_ms"] = lease_ttl_ms(ttl, endless=True)
         if max_bypass is not None:
             given["max_bypass_ms"] = limit_ms(max_bypass, what="max bypass")
+        if max_hold is not None:
+            given["max_hold_ms"] = to_ms(max_hold, what="max hold")
         if window is not None:
             given["window_ms"] = to_ms(window, what="window")
         return await self.define_spec(models.SemaphoreSpec(max_per_namespace=max_per_namespace, **given), labels, owner)

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 from konductor_core import flows
 from konductor_core.drivers._sync.driver import Driver
@@ -13,7 +13,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.handles import _sync as handles
 from konductor_core.handles.caller import Caller
 from konductor_core.handles.lease import check_callback
-from konductor_core.settings.config import Settings
+from konductor_core.settings.config import CONNECTION_SETTINGS, Settings
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import amount_of, leased_object
 from konductor_core.values.durations import timeout_ms, to_ms
@@ -40,8 +40,6 @@ if TYPE_CHECKING:
 __all__ = ["Konductor"]
 
 H = TypeVar("H", bound="Handle")
-_OF_CONNECTIONS: Final = ("redis_", "sentinel_", "connection_dir")
-"""The settings in whose place a user's client has its own arguments."""
 
 
 class Konductor:
@@ -73,9 +71,9 @@ class Konductor:
         client = None if url is None or isinstance(url, str) else describe(url, THREADS)
         if settings is None:
             flags = {"redis_url": client.url if client else url, "namespace": namespace}
-            settings = Settings.load(flags, ignore=_OF_CONNECTIONS if client else ())
+            settings = Settings.load(flags, ignore=CONNECTION_SETTINGS if client else ())
         if client:
-            unset: Any = {name: None for name in Settings._fields if name.startswith(_OF_CONNECTIONS)}
+            unset: Any = {name: None for name in Settings._fields if name.startswith(CONNECTION_SETTINGS)}
             unset |= {"redis_url": client.url, "redis_username": client.arguments.get("username")}
             settings = settings._replace(**unset, url_from="the client")
         if call_timeout is not None:

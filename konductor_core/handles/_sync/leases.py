@@ -65,6 +65,16 @@ class Leases(Holdings[Lease]):
                 event.set()
         return event
 
+    @property
+    def overdue(self) -> threading.Event:
+        """Set once one of the leases has exceeded its object's `max_hold`."""
+        event: threading.Event = self.__dict__.setdefault("_overdue", threading.Event())
+        for lease in self:
+            lease._group_overdue = event  # noqa: SLF001 - our own
+            if lease.overdue.is_set():
+                event.set()
+        return event
+
     def renew(self, ttl: Duration | None = None) -> Self:
         """Renew each lease. Raises `LeaseLost` if one is lost, or `Unavailable`, after all were tried."""
         errors = []

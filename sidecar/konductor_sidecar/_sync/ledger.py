@@ -193,13 +193,14 @@ class Ledger:
             ttl=grant.ttl_ms / 1000,
             expires_in=left,
             on_lost=partial(self._note_lost, held),
+            ends_with_pod=grant.shown,
         )
         self.entries.append(held)
 
     def _renew(self, grant: Grant) -> Lease:
         """Renew a lease for the pod's own TTL: other members may have another."""
         renew = partial(self._handle(grant.object).renew, grant.holder, grant.token, grant.ttl_ms / 1000 or None)
-        return in_time(CALL_TIMEOUT, renew)
+        return in_time(CALL_TIMEOUT, partial(renew, ends_with_pod=grant.shown))
 
     def _confirm(self, grant: Grant) -> float:
         """Renew a lease and return the seconds until it expires: from the volume if Redis does not answer."""

@@ -45,6 +45,13 @@ class Body:
             raise InvalidInput(f"{name} {_shown(value)} is not text")
         return value
 
+    def words(self, name: str) -> str | None:
+        """Return a text, or the texts of a list with spaces between them; None if it is absent."""
+        value = self._get(name)
+        if isinstance(value, list) and all(isinstance(word, str) for word in value):
+            return " ".join(value)
+        return self.text(name)
+
     def whole(self, name: str) -> int | None:
         """Return a whole number, or None if it is absent."""
         value = self._get(name)

@@ -118,3 +118,17 @@ def test_a_killed_koncli_keeps_its_share_until_its_command_has_ended(cli, tmp_pa
     assert is_held
     killed.end()  # the guardian has the same output
     until(lambda: cli.ok(*shared, "--", "true") and cli.k.mutex("m").status().phase == "Unlocked", "it gives way")
+
+
+def test_max_hold_kills_a_deaf_command_before_the_next_starts(cli):
+    cli.ok("mutex", "create", "m", "--max-hold", "2s")
+    hung = cli.start(
+        "exec", "--mutex", "m", "--grace", "300ms", "--", "sh", "-c", "trap '' TERM; echo $$ >pid; sleep 99"
+    )
+    path = cli.cwd / "pid"
+    until(lambda: path.exists() and path.read_text(), "the command runs")
+    cli.k.mutex("m").lock(timeout=PATIENCE).release()
+    assert gone(int(path.read_text()))
+    ended = hung.end()
+    assert ended.code == 6
+    assert "mutex/m for longer than its maxHold of 2s" in ended.err
