@@ -347,6 +347,7 @@ paths:
               properties:
                 for: {$ref: '#/components/schemas/Duration', description: 'The length of the pause; without it, until a resume.'}
                 reason: {type: string, maxLength: 1000, description: Shown in the status and in refusals.}
+                slot: {oneOf: [{type: string}, {type: array, items: {type: string}}], description: Only these slots of a semaphore.}
       responses:
         '200': {description: It is paused, content: {application/json: {schema: {$ref: '#/components/schemas/Paused'}}}}
         default: {$ref: '#/components/responses/error'}
@@ -355,6 +356,14 @@ paths:
     post:
       summary: End a pause
       operationId: resume
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                slot: {oneOf: [{type: string}, {type: array, items: {type: string}}], description: Only these slots of a semaphore.}
       responses:
         '200': {description: It has no pause of its own, content: {application/json: {schema: {$ref: '#/components/schemas/Paused'}}}}
         default: {$ref: '#/components/responses/error'}
@@ -548,6 +557,7 @@ components:
           expiresIn: {$ref: '#/components/schemas/Duration', description: Remaining time unless renewed; absent for a lease without expiry.}
           slots: {type: array, items: {type: string}, description: 'The names of its permits, if the semaphore has slots.'}
           supersededBy: {type: string, description: The newer holder that has asked for the release of a mutex.}
+          overdue: {type: boolean, description: True once it has exceeded `maxHold`. Stop the work and release it.}
     HeldLease:
       allOf:
       - $ref: '#/components/schemas/Lease'
@@ -568,6 +578,7 @@ components:
             required: [since]
             properties:
               key: {type: string, description: The paused key; absent if the whole object is paused.}
+              slot: {type: string, description: The paused slot.}
               reason: {type: string}
               by: {type: string}
               since: {type: string, format: date-time}

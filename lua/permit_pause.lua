@@ -1,8 +1,8 @@
 -- Pauses an object, all keys of a keyed one, or one key: for `ms`, or with 0 until it is resumed. Leases go on, and
--- waiters keep their places.
+-- waiters keep their places. With `slots`, it pauses only those, and answers `impossible` if the object lacks one.
 -- KEY: object
--- ARGV: request ms who reason
--- REPLY: code next_change_ms now_ms own_pause parents_pause
+-- ARGV: request ms who reason slots?
+-- REPLY: code next_change_ms now_ms own_pause parents_pause paused_slots
 -- GUARANTEE: of two pauses the later end counts; a retry changes nothing.
 
 --@import finish: finish, next_moment
@@ -12,14 +12,25 @@
 --@import pauses: pauses
 --@import permits: object_for
 --@import retries: recall, remember
+--@import slot_pauses: slot_pauses
+--@import slots: slots
 
 operation('permit_pause', GROWS, function()
   local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
   local object = object_for(split_id(id_of(KEY)) and MAKES)
-  if object.epoch and not recall(object, request) then
+  local names = slots.named(object, ARGV[5])
+  local code = not object.epoch and ABSENT or names and PAUSED or IMPOSSIBLE
+  if code == PAUSED and not recall(object, request) then
     remember(object, request, PAUSED)
-    pauses.begin(object, end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4])
+    local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4]
+    for _, name in ipairs(names) do
+      slot_pauses.begin(object, name, stored)
+    end
+    if #names == 0 then
+      pauses.begin(object, stored)
+    end
   end
   finish()
-  return {object.epoch and PAUSED or ABSENT, until_moment(next_moment(object)), text(NOW), pauses.both(object)}
+  local own, inherited = pauses.both(object)
+  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
 end)

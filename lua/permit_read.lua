@@ -4,6 +4,7 @@
 -- REPLY: code next_change_ms (field value)*
 -- GUARANTEE: consistent within itself; lists are bounded, totals are not.
 
+--@import competitors: competitors
 --@import finish: finish, next_moment
 --@import hold_records: hold_records
 --@import journal: read_fields
@@ -119,6 +120,7 @@ operation('permit_read', FREES, function()
   if not object.window then -- a start is not held
     snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
   end
+  snapshot.competitors = object.conflict and competitors.tabulate(object, holders_limit)
   snapshot.namespaces = namespaces_of(object)
   if string.sub(object.id, 1, 5) == 'once/' then -- some waiters only wait until it is done, and stand in no queue
     snapshot.listening = listening(object.meta)

@@ -1,8 +1,8 @@
 -- Ends the pause of an object or of one key, and grants to its waiters. The pauses of a parent and of its keys are
--- independent.
+-- independent, and so are those of `slots`. The code is `impossible` if the object lacks one of these.
 -- KEY: object
--- ARGV: request who
--- REPLY: code next_change_ms now_ms own_pause parents_pause
+-- ARGV: request who slots?
+-- REPLY: code next_change_ms now_ms own_pause parents_pause paused_slots
 -- GUARANTEE: a retry gets the first code, and spares a pause that has begun since.
 
 --@import finish: finish, next_moment
@@ -10,23 +10,30 @@
 --@import pauses: pauses
 --@import permits: object_for
 --@import retries: recall, remember
+--@import slot_pauses: slot_pauses
+--@import slots: slots
 
 operation('permit_resume', FREES, function()
   local request, object = ARGV[1], object_for()
-  local code = recall(object, request)
+  local code, names = recall(object, request), slots.named(object, ARGV[3])
   if not code and not object.epoch then
     code = object.inherited and object.inherited.version and UNCHANGED or ABSENT
+  elseif not code and not names then
+    code = IMPOSSIBLE
   elseif not code then
-    code = object.own_pause and RESUMED or UNCHANGED
+    code = #names == 0 and object.own_pause and RESUMED or UNCHANGED
+    if code == RESUMED then
+      pauses.remove(object, ARGV[2])
+    end
+    for _, name in ipairs(names) do
+      code = slot_pauses.remove(object, name, ARGV[2]) and RESUMED or code
+    end
     remember(object, request, code)
-    pauses.remove(object, object.own_pause and ARGV[2])
   end
   finish()
   if code == RESUMED then
     keys.wake_waiters(object)
-    if object.conflict == 'Replace' and object.waiters > 0 then
-      keys.wake_first(object.meta) -- they stop a holder that the pause has spared
-    end
   end
-  return {code, until_moment(next_moment(object)), text(NOW), pauses.both(object)}
+  local own, inherited = pauses.both(object)
+  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
 end)

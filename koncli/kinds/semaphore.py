@@ -15,9 +15,11 @@ from koncli.arguments.parameters import (
     keying_options,
     label_option,
     max_bypass_option,
+    max_hold_option,
     name_argument,
     object_ttl_option,
 )
+from koncli.output.formats import message
 from koncli.verbs import permits as permit_verbs
 from koncli.verbs.defining import define
 from koncli.verbs.kind_group import kind_group
@@ -26,6 +28,7 @@ from koncli.verbs.permits import add_force_release, add_holders, add_release, ad
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import unescaped
+from konductor_core.values.slots import slot_warnings
 
 if TYPE_CHECKING:
     from koncli.app import App
@@ -67,6 +70,7 @@ def _overrides(texts: tuple[str, ...]) -> dict[str, int]:
     help="Backfill lets a smaller request pass a larger one that does not fit yet.",
 )
 @max_bypass_option
+@max_hold_option
 @click.option(
     "--window",
     type=DURATION,
@@ -96,6 +100,8 @@ def create(
         "overrides": _overrides(override),
     }
     define(app, Kind.SEMAPHORE, name, labels=dict(labels), **options)
+    for warning in slot_warnings(options["slots"], "--"):
+        message(f"warning: {warning}")
 
 
 @semaphore.command("acquire", example="koncli semaphore acquire load-concurrency --wait --ttl=30m")

@@ -8,12 +8,15 @@ import click
 
 from koncli.arguments.parameters import DURATION, name_argument
 from koncli.output.formats import message
+from konductor_core.values.identity import Kind
+from konductor_core.values.slots import named_slots
 
 if TYPE_CHECKING:
     from koncli.app import App
     from koncli.arguments.usage import Group
     from konductor_core.handles._sync.pauses import Pausable
-    from konductor_core.values.identity import Kind
+    from konductor_core.models import SemaphoreStatus
+    from konductor_core.values.identity import ObjectRef
 
 KEYS_READ = 200
 """Keys among which a resume looks for those that stay paused."""
@@ -27,29 +30,45 @@ def add_pauses(group: Group, kind: Kind, name: str) -> None:
     @click.option("--for", "duration", type=DURATION, metavar="DURATION", help="Length; without it, until a resume.")
     @click.option("--reason", default="", metavar="TEXT", help="Shown in the status, in refusals and by explain.")
     @click.pass_obj
-    def pause(app: App, name: str, duration: str | None, reason: str) -> None:
+    def pause(app: App, name: str, duration: str | None, reason: str, slot: tuple[str, ...] = ()) -> None:
         """Grant nothing for a while. Holders go on, and waiters keep their order.
 
         Without a key, all keys of a keyed object are paused. Of two pauses, the one that ends later counts.
         """
-        ref = app.ref(kind, name)
-        paused = cast("Pausable", app.handle(ref)).pause(duration, reason)
+        ref, slots = app.ref(kind, name), " ".join(slot) if slot else None
+        paused = cast("Pausable", app.handle(ref)).pause(duration, reason, slot=slots)
         state = paused.pause.describe(paused.now_ms) if paused.pause else "no longer paused"
-        app.report(ref, f"{ref.id} is {state}", paused.to_dict())
+        app.report(ref, f"{_subject(ref, slots)} is {state}", paused.to_dict())
         if paused.pause and paused.pause.key == ref.key and paused.pause.since_ms != paused.now_ms:
             message("that is an earlier pause, which ends later: to shorten it, resume it first")
 
     @group.command("resume", example=f"koncli {kind.key} resume {name}")
     @name_argument(kind)
     @click.pass_obj
-    def resume(app: App, name: str) -> None:
-        """End a pause. The pauses of a keyed object and of its keys end separately."""
-        ref = app.ref(kind, name)
-        resumed = cast("Pausable", app.handle(ref)).resume()
-        text = f"{ref.id} resumed" if resumed.action == "resumed" else f"{ref.id} has no pause of its own"
+    def resume(app: App, name: str, slot: tuple[str, ...] = ()) -> None:
+        """End a pause. The pauses of an object, of its keys and of its slots end separately."""
+        ref, slots = app.ref(kind, name), " ".join(slot) if slot else None
+        resumed = cast("Pausable", app.handle(ref)).resume(slot=slots)
+        subject = _subject(ref, slots)
+        text = f"{subject} resumed" if resumed.action == "resumed" else f"{subject} has no pause of its own"
         if resumed.pause:
             text += f", but all of {ref.parent.id} is {resumed.pause.describe(resumed.now_ms)}"
         app.report(ref, text, resumed.to_dict())
         keys = () if ref.key else app.handle(ref).keys(KEYS_READ).statuses
         if paused := [status.ref.target for status in keys if getattr(status, "pause", None)]:
             message(f"keys with a pause of their own stay paused: {', '.join(paused)}")
+        if kind is Kind.SEMAPHORE and not ref.key:
+            status = cast("SemaphoreStatus", app.handle(ref).status())
+            if names := ", ".join(pause.slot for pause in status.paused_slots):
+                message(f"slots stay paused until a resume with --slot: {names}")
+
+    if kind is Kind.SEMAPHORE:
+        for command in (pause, resume):
+            click.option("--slot", multiple=True, metavar="NAME,...", help="Only these slots.")(command)
+
+
+def _subject(ref: ObjectRef, slots: str | None) -> str:
+    names = named_slots(slots)
+    if len(names) > 1:
+        return f"each of the slots {', '.join(names)} of {ref.id}"
+    return f"slot {names[0]} of {ref.id}" if names else ref.id

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Final, Self
 
 from konductor_core.errors import one_line
 from konductor_core.models.base import Model, moment, text
 from konductor_core.values.durations import about
 
-__all__ = ["Pause"]
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+__all__ = ["Pause", "SlotPause", "describe_slots"]
+
+SLOTS_NAMED: Final = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +28,7 @@ class Pause(Model):
     until_ms: int | None = field(default=None, metadata=moment("The end time; absent if it lasts until a resume."))
 
     @classmethod
-    def parse(cls, stored: str, key: str = "") -> Pause:
+    def parse(cls, stored: str, key: str = "") -> Self:
         """Return the pause that Redis stores as this text: see `lua/lib/pauses.lua`."""
         head, _, reason = stored.partition("\n")
         until, since, by = head.split(" ", 2)
@@ -44,3 +50,32 @@ class Pause(Model):
         """Return `paused for another 12s (HTTP 429)`, or `paused until it is resumed`."""
         end = f"for another {about(max(0, self.until_ms - now_ms))}" if self.until_ms else "until it is resumed"
         return f"paused {end}" + (f" ({one_line(self.reason)})" if self.reason else "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SlotPause(Pause):
+    """The pause of one slot of a semaphore. The other slots are granted as usual."""
+
+    slot: str = field(default="", metadata=text("The paused slot."))
+
+    @classmethod
+    def parse_lines(cls, stored: str) -> tuple[SlotPause, ...]:
+        """Return the pauses that Redis stores as this text: see `lua/lib/slot_pauses.lua`."""
+        pauses = []
+        for line in filter(None, stored.split("\n")):
+            slot, _, pause = line.partition(" ")
+            pauses.append(replace(cls.parse(pause.replace("\t", "\n")), slot=slot))
+        return tuple(pauses)
+
+    @property
+    def line(self) -> str:
+        """Its line of the text that `parse_lines` reads."""
+        return f"{self.slot} {self.stored}".replace("\n", "\t")
+
+
+def describe_slots(pauses: Sequence[SlotPause], now_ms: int) -> str:
+    """Return `slot b is paused until it is resumed (disk full)` for the first few of some pauses."""
+    clauses = [f"slot {pause.slot} is {pause.describe(now_ms)}" for pause in pauses[:SLOTS_NAMED]]
+    if len(pauses) > SLOTS_NAMED:
+        clauses.append(f"{len(pauses)} slots are paused in all")
+    return ", ".join(clauses)

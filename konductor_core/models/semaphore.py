@@ -14,17 +14,20 @@ from konductor_core.models.base import (
     choice,
     count,
     duration,
+    items,
     limit,
     nested_spec,
     parts,
     slot_names,
     text,
 )
-from konductor_core.models.permits import ABOUT_MAX_BYPASS, PermitStatus, Policy
+from konductor_core.models.pauses import SlotPause
+from konductor_core.models.permits import ABOUT_MAX_BYPASS, MAX_HOLD, PermitStatus, Policy
 from konductor_core.models.storing import Codec, stored
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import COUNT_MAX, check_key, join_key, unescaped
+from konductor_core.values.slots import slot_warnings
 
 __all__ = ["Override", "SemaphorePhase", "SemaphoreSpec", "SemaphoreStatus"]
 
@@ -43,6 +46,10 @@ _FEW_SLOTS: Final = Rule(
 _SLOTS_IN_WINDOW: Final = Rule(
     "!has(self.slots) || size(self.slots) == 0 || !has(self.window)",
     "slots cannot have a window, because nothing is held in one: use two semaphores in one request",
+)
+_MAX_HOLD_IN_WINDOW: Final = Rule(
+    "!has(self.maxHold) || !has(self.window)",
+    "maxHold cannot have a window, because nothing is held in one: take one of them out",
 )
 _SLOTS_OF_KEYS: Final = Rule(
     "!has(self.slots) || size(self.slots) == 0 || !self.keyed",
@@ -93,6 +100,7 @@ class SemaphoreSpec(Spec):
         _NO_PERMITS,
         _FEW_SLOTS,
         _SLOTS_IN_WINDOW,
+        _MAX_HOLD_IN_WINDOW,
         _SLOTS_OF_KEYS,
         _NO_KEYS,
     )
@@ -138,6 +146,7 @@ class SemaphoreSpec(Spec):
         metadata=parts("Other numbers of permits for single keys.", Override, OVERRIDES_MAX, unique="key")
         | stored(codec=_OVERRIDES),
     )
+    max_hold_ms: int | None = field(default=None, kw_only=True, metadata=MAX_HOLD)
 
     def _cross_check(self) -> None:
         object.__setattr__(self, "slots", tuple(self.slots))
@@ -147,11 +156,19 @@ class SemaphoreSpec(Spec):
             (_NO_PERMITS, cast("int | None", self.permits) is None),
             (_FEW_SLOTS, self.slots and self.permits > len(self.slots)),
             (_SLOTS_IN_WINDOW, self.slots and self.window_ms),
+            (_MAX_HOLD_IN_WINDOW, self.max_hold_ms and self.window_ms),
             (_SLOTS_OF_KEYS, self.slots and self.keyed),
             (_NO_KEYS, self.overrides and not self.keyed),
         ):
             if is_broken:
                 raise InvalidInput(rule.message)
+
+    @classmethod
+    def warnings(cls, document: object) -> list[str]:
+        """Return the warnings about a manifest's valid spec, including those about the names of its slots."""
+        slots = document.get("slots") if isinstance(document, dict) else None
+        # A dataclass with slots cannot call `super` without arguments.
+        return super(SemaphoreSpec, cls).warnings(document) + slot_warnings(slots or (), "spec.")
 
     def to_dict(self) -> dict[str, Any]:
         """Return the spec of a manifest. It lacks `permits` that follow from the slots, so that slots can be added."""
@@ -181,6 +198,9 @@ class SemaphoreStatus(PermitStatus):
 
     spec: SemaphoreSpec = field(metadata=nested_spec())
     in_use: int = field(metadata=count("The number of permits held, or of those that started within the window."))
+    paused_slots: tuple[SlotPause, ...] = field(
+        default=(), metadata=items("The slots that are not granted at present.", SlotPause, sparse=True)
+    )
 
     @property
     def next_start_ms(self) -> int | None:
@@ -192,14 +212,20 @@ class SemaphoreStatus(PermitStatus):
     @property
     def available(self) -> int:
         """The number of free permits; never negative, even after the limit was lowered, and 0 during a pause."""
-        return 0 if self.pauses else max(0, self.spec.permits - self.in_use)
+        free = 0 if self.pauses else max(0, self.spec.permits - self.in_use)
+        if not self.paused_slots:
+            return free
+        usable = set(self.spec.slots) - {pause.slot for pause in self.paused_slots}
+        held = {slot for lease in self.holders for slot in lease.slots}
+        unlisted = self.in_use - sum(lease.permits for lease in self.holders)
+        return max(0, min(free, len(usable - held) - unlisted))
 
     @property
     def phase(self) -> SemaphorePhase:
-        """Paused during a pause or without permits, Full when all are in use, else Ready."""
-        if self.pauses or self.spec.permits == 0:
+        """Paused during a pause, also of all slots, or without permits; Full when none is available; else Ready."""
+        if self.pauses or self.spec.permits == 0 or 0 < len(self.spec.slots) == len(self.paused_slots):
             return "Paused"
-        return "Full" if self.in_use >= self.spec.permits else "Ready"
+        return "Ready" if self.available else "Full"
 
     def _summary(self) -> dict[str, Any]:
         return {

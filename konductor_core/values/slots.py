@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, quoted
 
-__all__ = ["SLOTS_MAX", "SLOT_MAX", "SLOT_PATTERN", "check_slots"]
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+__all__ = ["SLOTS_MAX", "SLOT_MAX", "SLOT_PATTERN", "check_slots", "named_slots", "slot_warnings"]
 
 SLOTS_MAX: Final = 256
 """Slots of one semaphore: each grant reads all leases. `lua/lib/slots.lua` has the same number."""
@@ -31,3 +34,25 @@ def check_slots(slots: object, what: str = "slots") -> None:
             raise InvalidInput(f"{what}: {quoted(slot)} is no name: use printable text without spaces and commas")
         if slots.count(slot) > 1:
             raise InvalidInput(f"{what}: {quoted(slot)} is listed twice: give each slot a name of its own")
+
+
+def named_slots(slot: str | Sequence[str] | None) -> tuple[str, ...]:
+    """Return the slots of a pause or a resume, which a holder may give as it has got them. Raises `InvalidInput`."""
+    if slot is None:
+        return ()
+    names = [*dict.fromkeys(re.findall(SLOT_PATTERN, slot))] if isinstance(slot, str) else slot
+    check_slots(names if isinstance(names, list | tuple) else [names], "slot")
+    if not names:  # an unset variable must not pause all slots
+        raise InvalidInput("slot is empty: name a slot, or leave it out to mean the whole semaphore")
+    return tuple(names)
+
+
+def slot_warnings(slots: Sequence[str], prefix: str) -> list[str]:
+    """Return warnings about valid names that look like a count or a list. `prefix` is `--` or `spec.`."""
+    if len(slots) == 1 and re.fullmatch(r"[1-9][0-9]*", count := slots[0]):
+        return [f"{prefix}slots makes one slot named {quoted(count)}: list names, or set {prefix}permits to {count}"]
+    for slot in slots:
+        is_address = re.fullmatch(r"\[[0-9a-fA-F]*:[0-9a-fA-F:.]+\](:[0-9]+)?", slot)
+        if slot[0] in "[({'\"" and not is_address:
+            return [f"{prefix}slots makes a slot named {quoted(slot)}: leave out brackets and quotes, as in db-a,db-b"]
+    return []

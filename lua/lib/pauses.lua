@@ -21,14 +21,19 @@ function pauses.load(object, stored)
   object.pause = inherited and not (own and own.ends >= inherited.ends) and inherited or own
 end
 
+-- Returns who has begun a stored pause and why, for the history.
+function pauses.detail(stored)
+  local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
+  return who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason
+end
+
 -- Pauses an object, unless it has a pause that ends later.
 function pauses.begin(object, stored)
   local pause = pauses.parse(stored)
   if pause and not (object.own_pause and object.own_pause.ends > pause.ends) then
     call('HSET', object.meta, 'paused', stored)
     pauses.load(object, stored)
-    local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
-    record(object, 'paused', '', '', '', who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason)
+    record(object, 'paused', '', '', '', pauses.detail(stored))
   end
 end
 

@@ -4,6 +4,7 @@
 
 --@import journal: set
 --@import names: hold_key, lease_key
+--@import slot_pauses: slot_pauses
 --@export slots
 
 local SLOTS_LIMIT = 256
@@ -24,16 +25,33 @@ end
 
 -- Gives an object its list of slots, or none. `idle` is the stored order.
 function slots.load(object, list, idle)
-  object.slots = list and {list = list, stored = idle, order = idle} or nil
+  object.slots = list and {list = list, stored = idle, order = idle, names = names_in(list), has = {}} or nil
+  if list then
+    for _, name in ipairs(object.slots.names) do
+      object.slots.has[name] = true
+    end
+    slot_pauses.load(object, SLOTS_LIMIT)
+  end
 end
 
--- Returns the free slots, the one that has been idle longest first. Reads the leases once, until one of them ends.
+-- Returns the names in a text, or nil unless all of them are slots of an object.
+function slots.named(object, list)
+  local names = names_in(list)
+  for _, name in ipairs(names) do
+    if not (object.slots and object.slots.has[name]) then
+      return nil
+    end
+  end
+  return names
+end
+
+-- Returns the free slots without a pause, idle longest first. Reads the leases once, until one of them ends.
 function slots.idle(object)
   local state = object.slots
   if not state.idle then
-    local is_free, listed = {}, names_in(state.list)
+    local is_free, listed = {}, state.names
     for _, name in ipairs(listed) do
-      is_free[name] = true
+      is_free[name] = not state.paused[name]
     end
     for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
       for _, name in ipairs(names_in(weigh(call('HMGET', lease_key(object, holder), 'slots'))[1])) do
@@ -91,6 +109,7 @@ end
 
 function slots.save(object)
   local state = object.slots
+  state.usable = slot_pauses.save(object)
   if state.has_freed then
     slots.idle(object)
   end

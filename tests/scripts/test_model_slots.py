@@ -15,7 +15,7 @@ SLOTS = st.lists(st.sampled_from("abcde"), min_size=1, unique=True)
 
 
 class SlotMachine(ComparingMachine):
-    """The model has the `idle` slots in order, the `leases` with slots and end, and the end of the pause."""
+    """The model has the `idle` slots in order, the `leases` with slots and end, and the ends of the pauses."""
 
     now = paused_until = 0
     slots = ()
@@ -23,12 +23,14 @@ class SlotMachine(ComparingMachine):
     @initialize(slots=SLOTS)
     def begin(self, slots):
         self.idle, self.leases, self.tokens = [], {}, {}
+        self.paused = {}
         self.sem = self.bench.k.semaphore("x")
         self.define(slots)
 
     def notice(self):
         self.leases = {holder: lease for holder, lease in self.leases.items() if lease[1] > self.now}
-        taken = {slot for slots, _ in self.leases.values() for slot in slots}
+        self.paused = {slot: end for slot, end in self.paused.items() if end > self.now and slot in self.slots}
+        taken = {slot for slots, _ in self.leases.values() for slot in slots} | self.paused.keys()
         self.idle = [slot for slot in dict.fromkeys([*self.idle, *self.slots]) if slot in set(self.slots) - taken]
 
     @rule(slots=SLOTS)
@@ -45,7 +47,7 @@ class SlotMachine(ComparingMachine):
                 return Code.FIXED, ()
         elif permits > len(self.slots):
             return Code.IMPOSSIBLE, ()
-        elif self.now < self.paused_until or in_use + permits > len(self.slots):
+        elif self.now < self.paused_until or in_use + permits > len(self.slots) or permits > len(self.idle):
             return Code.REFUSED, ()
         else:
             slots, self.idle = tuple(self.idle[:permits]), self.idle[permits:]
@@ -77,6 +79,24 @@ class SlotMachine(ComparingMachine):
         self.compare(lambda: self.sem.resume().action == "resumed", lambda: self.now < self.paused_until)
         self.paused_until = 0
 
+    @rule(index=st.integers(0, 4), seconds=st.sampled_from((10, 30, None)))
+    def pause_slot(self, index, seconds):
+        slot = self.slots[index % len(self.slots)]
+        self.sem.pause(seconds, slot=slot)
+        self.paused[slot] = max(self.paused.get(slot, 0), self.now + seconds * SECOND if seconds else inf)
+        self.notice()
+
+    @rule(index=st.integers(0, 4))
+    def resume_slot(self, index):
+        slot = self.slots[index % len(self.slots)]
+        self.compare(lambda: self.sem.resume(slot=slot).action == "resumed", lambda: slot in self.paused)
+        self.paused.pop(slot, None)
+        self.notice()
+
+    def available(self):
+        in_use = sum(len(slots) for slots, _ in self.leases.values())
+        return 0 if self.now < self.paused_until else max(0, min(len(self.idle), len(self.slots) - in_use))
+
     @rule(seconds=st.sampled_from((5, 10, 30)))
     def pass_time(self, seconds):
         self.now += self.move(seconds * SECOND)
@@ -86,6 +106,11 @@ class SlotMachine(ComparingMachine):
     def agree(self):
         if self.slots:
             status = self.sem.status()
+            assert (list(status.spec.slots), status.spec.permits) == (self.slots, len(self.slots))
+            self.compare(
+                lambda: ({pause.slot for pause in status.paused_slots}, status.available),
+                lambda: (set(self.paused), self.available()),
+            )
             self.compare(
                 lambda: ({lease.holder: lease.slots for lease in status.holders}, bool(status.pause)),
                 lambda: ({holder: lease[0] for holder, lease in self.leases.items()}, self.now < self.paused_until),

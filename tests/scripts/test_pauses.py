@@ -227,3 +227,17 @@ def test_a_keyed_cap_lets_a_small_tenant_pass_a_large_one(fake, has_cap, place):
     for request in requests:
         request.leave()
     assert [event.holder for event in workers.events(500) if event.type == "granted"].index("small") + 1 == place
+
+
+def test_digits_are_seconds_as_in_a_retry_after_header(bench):
+    pause = bench.semaphore().pause("30").pause
+    assert pause.until_ms - pause.since_ms == 30_000
+
+
+@pytest.mark.parametrize("key,target", [(None, "x"), ("acme", "x/acme")])
+def test_a_refusal_names_the_object_that_has_the_pause(bench, key, target):
+    bench.semaphore(keyed=True)
+    bench.k.semaphore("x", key=key).pause()
+    with pytest.raises(WouldBlock) as refused:
+        bench.k.semaphore("x", key="acme").acquire(timeout=0)
+    assert f"koncli semaphore resume {target} -n {bench.k.namespace}," in refused.value.hint

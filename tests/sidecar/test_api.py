@@ -234,6 +234,17 @@ def test_a_pause_refuses_with_the_time_left_and_a_lease_names_its_slots(pod, api
     assert api.post("/v1/semaphores/dbs/acquire", permits=2).document["slots"] == ["db-1", "db-2"]
 
 
+def test_a_holder_pauses_its_slot(pod, api):
+    pod.k.semaphore("dbs").define(slots=["db-1"])
+    (slot,) = api.post("/v1/semaphores/dbs/acquire").document["slots"]
+    assert api.post("/v1/semaphores/dbs/pause", slot=[slot]).document["pause"]["slot"] == slot
+    assert api.post("/v1/semaphores/dbs/release").status == 200
+    assert api.post("/v1/semaphores/dbs/acquire").code == "would-block"
+    assert api.post("/v1/semaphores/dbs/resume", slot="other").status == 404
+    assert api.post("/v1/semaphores/dbs/resume", slot=slot).document["action"] == "resumed"
+    assert api.post("/v1/semaphores/dbs/acquire").status == 200
+
+
 def test_leases_and_locks_are_held_in_the_same_way(pod: Pod, api: Api) -> None:
     for kind in ("lease", "mutex", "rwmutex"):
         getattr(pod.k, kind)("x").define(ttl="30s")

@@ -9,8 +9,11 @@ from konductor_core.errors import InvalidInput
 from konductor_core.handles._async.base import AsyncHandle
 from konductor_core.values.durations import to_ms
 from konductor_core.values.names import check_text
+from konductor_core.values.slots import named_slots
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from konductor_core.flows.acquisition.pauses import Paused
     from konductor_core.values.durations import Duration
 
@@ -20,20 +23,27 @@ __all__ = ["AsyncPausable"]
 class AsyncPausable(AsyncHandle):
     """An object whose grants can be paused: all keys of a keyed one, or the key of this handle."""
 
-    async def pause(self, duration: Duration | None = None, reason: str = "") -> Paused:
+    async def pause(
+        self, duration: Duration | None = None, reason: str = "", *, slot: str | Sequence[str] | None = None
+    ) -> Paused:
         """Grant nothing for a `duration`, or until `resume`. Holders go on, and waiters keep their order.
 
-        Of two pauses, the one that ends later counts. Raises `NotFound`, `InvalidInput`.
+        With `slot`, a name or `lease.slots`, only those slots of a semaphore are paused. Digits are seconds, as in a
+        Retry-After header. Of two pauses, the one that ends later counts. Raises `NotFound`, `InvalidInput`.
         """
+        slots = named_slots(slot)
+        if isinstance(duration, str) and duration.strip().isdecimal():
+            duration = f"{duration.strip()}s"
         duration_ms = None if duration is None else to_ms(duration, what="duration")
         if duration_ms == 0:
             raise InvalidInput("a pause of 0s has no effect: give a longer duration, or none to pause until a resume")
         check_text(reason, "reason")
-        return await self._run(lambda keys: flows.pauses.pause(keys, duration_ms, self._actor, reason))
+        return await self._run(lambda keys: flows.pauses.pause(keys, duration_ms, self._actor, reason, slots))
 
-    async def resume(self) -> Paused:
-        """End the pause. Those of a keyed object and of its keys are independent. Raises `NotFound`."""
-        return await self._run(lambda keys: flows.pauses.resume(keys, self._actor))
+    async def resume(self, *, slot: str | Sequence[str] | None = None) -> Paused:
+        """End the pause. Those of an object, of its keys and of its slots are independent. Raises `NotFound`."""
+        slots = named_slots(slot)
+        return await self._run(lambda keys: flows.pauses.resume(keys, self._actor, slots))
 
     @property
     def _actor(self) -> str:

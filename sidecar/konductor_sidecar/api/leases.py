@@ -85,13 +85,15 @@ class Leases:
 
     async def _pause(self, ref: ObjectRef, body: Body) -> Document:
         duration, reason, host = body.text("for"), body.text("reason"), self._ledger.host
+        slot = body.words("slot")
         body.done()
-        paused: Paused = await handle(host, ref).pause(duration, reason or "")
+        paused: Paused = await handle(host, ref).pause(duration, reason or "", slot=slot)
         return ref._replace(namespace=host.namespace).to_dict() | paused.to_dict()
 
     async def _resume(self, ref: ObjectRef, body: Body) -> Document:
+        slot = body.words("slot")
         body.done()
-        resumed: Paused = await handle(self._ledger.host, ref).resume()
+        resumed: Paused = await handle(self._ledger.host, ref).resume(slot=slot)
         return ref._replace(namespace=self._ledger.host.namespace).to_dict() | resumed.to_dict()
 
     async def _complete(self, ref: ObjectRef, body: Body) -> Document:
@@ -163,6 +165,8 @@ class Leases:
             document["expiresIn"] = to_text(int(lease.expires_in * 1000))
         if lease.superseded_by:
             document["supersededBy"] = lease.superseded_by
+        if lease.exceeded_ms:
+            document["overdue"] = True
         return document
 
 

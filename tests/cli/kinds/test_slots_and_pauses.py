@@ -91,8 +91,45 @@ def test_the_repair_that_top_offers_keeps_the_overrides(cli):
     [
         ("semaphore create x --permits 1 --keyed --override a=1,b=2", "repeat --override"),
         ("pause semaphore/x", "koncli semaphore pause NAME"),
+        ("unpause semaphore/x", "koncli semaphore resume NAME"),
+        ("mutex unpause x", "did you mean 'resume'"),
+        ("semaphore pause x --for 30", "write 30s"),
         ("semaphore pause semaphore/x", "leave out the kind"),
     ],
 )
 def test_a_mistake_is_answered_with_what_to_write(cli, words, remedy):
     assert remedy in cli(*words.split()).err
+
+
+@pytest.mark.parametrize(
+    "slots,warning",
+    [
+        ("3", "set --permits to 3"),
+        ("[a,b]", "brackets"),
+        ("'a','b'", "quotes"),
+        ("0", ""),
+        ("1,2", ""),
+        ("[::1]:80", ""),
+    ],
+)
+def test_slots_that_look_like_a_count_or_a_list_get_a_warning(cli, slots, warning):
+    created = cli("semaphore", "create", "x", "--slots", slots)
+    assert (created.code, warning in created.err, bool(created.err)) == (0, True, bool(warning))
+
+
+@pytest.mark.parametrize("permits,cause", [("1", "first has held"), ("2", "semaphore/dbs: slot b is paused")])
+def test_a_paused_slot_is_shown_with_the_command_that_resumes_it(cli, permits, cause):
+    cli("semaphore", "create", "dbs", "--slots", "a,b")
+    paused = cli("semaphore", "pause", "dbs", "--slot", "b", "--reason", "disk full")
+    assert paused.out == "slot b of semaphore/dbs is paused until it is resumed (disk full)\n"
+    assert "Slot b paused: until it is resumed" in " ".join(cli("semaphore", "status", "dbs").out.split())
+    cli("semaphore", "acquire", "dbs", "--holder", "first")
+    waiting = cli.start("semaphore", "acquire", "dbs", "--permits", permits, "--timeout", "1m")
+    waiting.said("slot b is paused until it is resumed (disk full)")
+    explained = cli("explain", "semaphore/dbs").out
+    assert f"Cause    {cause}" in explained
+    assert "koncli semaphore resume dbs --slot b -n" in explained
+    assert "with --slot: b" in cli("semaphore", "resume", "dbs").err
+    assert cli("semaphore", "resume", "dbs", "--slot", "b").out == "slot b of semaphore/dbs resumed\n"
+    cli("semaphore", "release", "dbs", "--holder", "first")
+    assert waiting.end().code == 0

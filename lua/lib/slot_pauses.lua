@@ -1,0 +1,85 @@
+-- A paused slot is not granted. The object's field `slotpauses` has a line for each: the slot, a space, and its pause
+-- as in lib/pauses, with a tab for the line break. In `object.slots`, `paused` has the pauses in force by slot.
+
+--@import journal: record
+--@import pauses: pauses
+--@export slot_pauses
+
+local slot_pauses = {}
+
+-- Reads the pauses of an object's slots. Those whose time has passed, or whose slot is gone, are listed as `ended`.
+function slot_pauses.load(object, most)
+  local state = object.slots
+  state.paused, state.ended = {}, {}
+  state.lines = weigh({call('HGET', object.meta, 'slotpauses')})[1] or ''
+  local lines = string.gmatch(state.lines, '([^ ]*) ?([^\n]*)\n?')
+  for _ = 1, most do
+    local name, stored = lines()
+    if not name or name == '' then
+      break
+    end
+    state.paused[name] = state.has[name] and pauses.parse(stored)
+    state.ended[#state.ended + 1] = not state.paused[name] and name or nil
+  end
+end
+
+-- Pauses a slot, unless it has a pause that ends later.
+function slot_pauses.begin(object, name, stored)
+  local pause, before = pauses.parse((string.gsub(stored, '\n', '\t'))), object.slots.paused[name]
+  if not before or before.ends <= pause.ends then
+    object.slots.paused[name] = pause
+    record(object, 'paused', '', '', '', pauses.detail(stored), '', name)
+  end
+end
+
+-- Ends the pause of a slot; false if it has none.
+function slot_pauses.remove(object, name, who)
+  if not object.slots.paused[name] then
+    return false
+  end
+  object.slots.paused[name] = nil
+  record(object, 'resumed', '', '', '', 'by ' .. who, '', name)
+  return true
+end
+
+-- Returns the ends of the pauses of an object's slots, the earliest first.
+function slot_pauses.ends(object)
+  local ends = {}
+  for _, pause in pairs(object.slots.paused) do
+    ends[#ends + 1] = pause.ends
+  end
+  table.sort(ends)
+  return ends
+end
+
+-- Returns until when fewer than `count` slots are without a pause; nil if there are enough now.
+function slot_pauses.lacking_until(object, count)
+  local ends = object.slots and slot_pauses.ends(object)
+  return ends and ends[count + #ends - #object.slots.names]
+end
+
+-- Stores the pauses, and returns the slots that have none.
+function slot_pauses.save(object)
+  local state, lines, usable = object.slots, {}, {}
+  for _, name in ipairs(state.names) do
+    if state.paused[name] then
+      lines[#lines + 1] = name .. ' ' .. state.paused[name].stored
+    else
+      usable[#usable + 1] = name
+    end
+  end
+  lines = table.concat(lines, '\n')
+  if lines ~= state.lines then
+    call('HDEL', object.meta, 'slotpauses') -- first, so that the other writes work at maxmemory
+    if lines ~= '' then
+      call('HSET', object.meta, 'slotpauses', lines)
+    end
+    for _, name in ipairs(state.ended) do
+      if not state.paused[name] then
+        record(object, 'resumed', '', '', '', state.has[name] and 'its time has passed' or 'it was removed', '', name)
+      end
+    end
+    state.lines, state.ended, state.has_freed = lines, {}, true
+  end
+  return usable
+end
