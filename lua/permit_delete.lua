@@ -5,6 +5,7 @@
 -- REPLY: code next_change_ms owner
 -- GUARANTEE: leaves no key without a TTL; only the owner may delete; a retry spares an object created since.
 
+--@import competitors: competitors
 --@import finish: finish
 --@import journal: announce, broadcast, record
 --@import keys: keys
@@ -21,9 +22,10 @@ local function delete(object, request, owner)
       return false
     end
     call('UNLINK', object.meta, object.weights)
+    competitors.clear(object)
+    keys.unlist(object)
   end
   call('UNLINK', object.queue, object.ageing, object.waiting)
-  keys.unlist(object)
   remember(object, request, owner)
   remember(object, 'last-epoch', object.epoch)
   remember(object, 'last-token', text(object.token))

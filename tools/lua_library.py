@@ -58,8 +58,13 @@ _IMPORT: Final = re.compile(r"^--@import (\w+): (.+)$", re.MULTILINE)
 _EXPORT: Final = re.compile(r"^--@export (.+)$", re.MULTILINE)
 _CODE: Final = re.compile(rf"\b(?:{'|'.join(Code.__members__)})\b")
 _COMMENT: Final = re.compile(r"^ *(?:--.*)?\n", re.MULTILINE)
-_PADDING: Final = re.compile(r"""('(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*")|^ +| -- .*|(?<=,) """, re.MULTILINE)
-"""Matches a string, which is kept, or indentation, a comment behind code, or the space after a comma.
+_PADDING: Final = re.compile(
+    r"""('(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*")"""
+    r"""|^ +| -- .*|(?<=,) | (?=[=~<>]?= |[<>+*] )|(?<=[=<>+*]) |(?<!\d) (?=\.\. )|(?<=\.\.) """
+    r"""|(?<=[)\]}']) (?=[a-z])|(?<=[a-z]) (?=['{#])""",
+    re.MULTILINE,
+)
+"""Matches a string, to be kept, or indentation, a comment behind code, or a space beside a comma, operator or bracket.
 
 Those are left out because `kubectl apply` copies the library's ConfigMap into an annotation, which takes 256 KiB.
 """
@@ -89,7 +94,7 @@ def library_files() -> dict[str, str]:
 def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:
     """Return the library's name and its text, without comments. Raises `ValueError` for a missing file or export."""
     constants = "".join(f"local {name} = {getattr(durations, name)}\n" for name in _DURATIONS)
-    exported: dict[str, list[str]] = {}
+    exported: dict[tuple[str, str], str] = {}
     code = _INCLUDE.sub(lambda line: _text(files, line[2], exported, is_prelude=line[1] == "prelude"), files[CONTENTS])
     code = code.replace("--@fields\n", _fields())
     code = f"{constants}local lib = {{}}\n{_COMMENT.sub('', code)}"
@@ -101,7 +106,7 @@ def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:
 def _fields() -> str:
     """Return the Lua tables `FIELDS` and `IS_NUMBER`."""
     groups: dict[str, list[type[Model]]] = {"holder": [models.Holder], "arrival": [models.Arrival, models.Member]}
-    groups["hold"] = [models.Hold]
+    groups |= {"hold": [models.Hold], "competitor": [models.Competitor]}
     for kind, status in models.STATUSES.items():
         mechanism = "permit" if issubclass(status, models.PermitStatus) else kind.key
         groups.setdefault(f"{mechanism}_spec", []).append(models.SPECS[kind])
@@ -122,8 +127,8 @@ def _fields() -> str:
     return f"local FIELDS = {{\n{''.join(lists)}}}\n{_filled(f'local IS_NUMBER = {{{flags}}}')}\n"
 
 
-def _text(files: Mapping[str, str], name: str, exported: dict[str, list[str]], *, is_prelude: bool) -> str:
-    """Return the code of one file, and add its exports to `exported`."""
+def _text(files: Mapping[str, str], name: str, exported: dict[tuple[str, str], str], *, is_prelude: bool) -> str:
+    """Return the code of one file, and add its exports to `exported`: module and name -> place in `lib`."""
     if name not in files:
         raise ValueError(f"lua/{name}.lua is missing")
     if is_prelude:
@@ -131,14 +136,14 @@ def _text(files: Mapping[str, str], name: str, exported: dict[str, list[str]], *
 
     def imported(line: re.Match[str]) -> str:
         module, names = line[1], line[2].split(", ")
-        if missing := [each for each in names if each not in exported.get(module, ())]:
+        if missing := [each for each in names if (module, each) not in exported]:
             raise ValueError(f"lua/{name}.lua imports {missing[0]}, which no lib/{module} above it exports")
-        return _filled(f"local {line[2]} = {', '.join(f'lib.{module}.{each}' for each in names)}")
+        return _filled(f"local {line[2]} = {', '.join(exported[module, each] for each in names)}")
 
     code, module = _IMPORT.sub(imported, files[name]), name.removeprefix("lib/")
-    if names := [each for line in _EXPORT.findall(code) for each in line.split(", ")]:
-        exported[module] = names
-        code += _filled(f"lib.{module} = {{{', '.join(f'{each}={each}' for each in names)}}}") + "\n"
+    for export in [each for line in _EXPORT.findall(code) for each in line.split(", ")]:
+        exported[module, export] = f"lib[{len(exported) + 1}]"
+        code += f"{exported[module, export]} = {export}\n"
     return f"do\n{code}end\n"
 
 

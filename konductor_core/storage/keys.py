@@ -17,6 +17,7 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   ID of a client with a named holder; time work: how new it is for
                                                   onConflict, and its Job or pod; followed: other requests of its
                                                   holder wait with it, each as `member <request>` -> its member;
+                                                  competitor hold: what competes; winner lostat: it has lost there;
                                                   format: 4, unless an earlier release has made it.
                                                   The controller asks as `pod/<uid>` for an unscheduled pod: TTL 11 min
     konductor:{ns}:wake:<request>         list    a waiter blocks on it: `granted <when> <token> <ttl>`, `arm <ms>`,
@@ -30,7 +31,9 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
     konductor:{ns}:obstacles              string  JSON: pods that cannot start, and Jobs whose pods a quota refuses;
                                                   TTL 60 s, kept by the controller
     konductor:{ns}:shortages              string  JSON: holds whose next pod lacks room; TTL 60 s, likewise
+    konductor:{ns}:idle                   string  JSON: suspended Jobs, and finished pods that run on; likewise
     konductor:{ns}:origins                hash    pod -> JSON of its workload; TTL 7 days, kept by the controller
+    konductor:{ns}:evaluated              string  the gate evaluated last
     konductor:{ns}:pulse                  string  when a controller last reached Redis, the end of the grace period
                                                   after a gap, and that after a change of Redis' address; TTL 24 h
     konductor:{ns}:holds                  zset    object, a newline and the holder of a hold -> when its lease was last
@@ -68,7 +71,8 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
                                                   idle: the free ones, idle longest first; overrides: each as
                                                   ` <key>=<permits>`; paused: `<end> <since> <actor>`, a newline and
                                                   the reason; limit: the permits, while slots or a pause keep the
-                                                  field `permits` at 0 for earlier releases
+                                                  field `permits` at 0 for earlier releases; slotpauses: a line for
+                                                  each paused slot; allslots alllimit narrowed: see `lua/lib/limits.lua`
                                                   of a once also: done executor sealed result failures
                                                   failed failer reason
     o:leases                              zset    holder -> expiry; +inf for a lease without an end
@@ -85,6 +89,9 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
                                                   expiry, prolonged: it has had such a period; TTL a day longer
     o:hold:<holder>                       hash    the record of a hold: see `models/holds.py`; TTL as long as its run
     o:holds                               zset    object or key, a newline and the holder -> its rank in the status
+    o:competitors                         hash    with onConflict: hold, Job, task or pod -> `<time> <hold> <winner>`
+    o:competed                            zset    the same -> when that was written; TTL of both a week
+    o:entrants                            zset    request that names the mutex -> when it last asked; TTL a week
     o:queue                               zset    waiting holder -> priority and place in one number; in serving order
     o:ageing                              zset    waiting holder -> when it outranks every priority
     o:waiting                             hash    waiting holder, or one yet to confirm its grant -> its request
@@ -138,7 +145,9 @@ All:
     o:did:<request>                       string  the reply to a request, for its retry; TTL 60 s;
                                                   also did:expired/<holder> and did:released/<holder>
     o:events                              stream  the last 500 or so events: type holder token permits detail
-                                                  name slots, and key for what happened to a key of the object
+                                                  name slots pod waited, and key for what happened to a key
+    o:history                             stream  of a keyed object with permits: the last 2,000 or so events about
+                                                  the leases of its keys, with key and limit; TTL 7 days
     o:state                               channel `open|failed|progress <epoch> <cycle> <count> <target>`,
                                                   `reset|deleted|defined|look <epoch>`
 """
@@ -207,6 +216,11 @@ def origins(namespace: str) -> str:
 def obstacles(namespace: str) -> str:
     """Return the key of the controller's note on pods that cannot start."""
     return _of(namespace, "obstacles")
+
+
+def idle(namespace: str) -> str:
+    """Return the key of the note on suspended Jobs, and on pods whose main containers have ended."""
+    return _of(namespace, "idle")
 
 
 def shortages(namespace: str) -> str:
@@ -337,6 +351,11 @@ class ObjectKeys:
     def events(self) -> str:
         """The stream of the object's history."""
         return f"{self.meta}:events"
+
+    @property
+    def history(self) -> str:
+        """The stream in which a keyed object keeps the leases of its keys."""
+        return f"{self.meta}:history"
 
     @property
     def guard(self) -> str:

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_1d33a08183"
+NAME: Final = "konductor_77a99d6a79"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -26,6 +26,7 @@ OPERATIONS: Final = (
     "latch_delete",
     "latch_expect",
     "latch_fail",
+    "latch_hold",
     "latch_leave",
     "latch_reopen",
     "latch_repeat",
@@ -48,6 +49,7 @@ OPERATIONS: Final = (
     "permit_renew",
     "permit_reset",
     "permit_resume",
+    "permit_time_left",
     "pulse_note",
     "waitgroup_add",
     "waitgroup_define",

@@ -2,20 +2,25 @@
 
 --@import claims: call_guard, test_next
 --@import journal: announce, set, wake
+--@import max_hold: max_hold
 --@import names: request_key
 --@import permits: conclude, head_of, in_use, next_expiry, terms_of
+--@import slot_pauses: slot_pauses
 --@import turns: serve
 --@export WATCHERS, finish, look_again, next_moment, note_look
 
 local WATCHERS = 6
 
--- When the object changes by itself: at the next expiry, at the end of its pause or, with free permits, when the next
--- waiter ages.
+-- When the object changes by itself: at the next expiry or `maxHold`, at the end of a pause or, with free permits,
+-- when the next waiter ages.
 local function next_moment(object)
   if STEPS < 0 then
     return NOW -- the next call continues
   end
-  local moment = math.min(next_expiry(object), object.resumes or math.huge)
+  local moment = math.min(next_expiry(object), max_hold.next_moment(object), object.resumes or math.huge)
+  if object.slots then
+    moment = math.min(moment, slot_pauses.ends(object)[1] or moment)
+  end
   if object.pause then
     return math.min(moment, object.pause.ends, (object.own_pause or object.pause).ends)
   end

@@ -5,13 +5,21 @@
 --@export save, set, wake
 
 local HISTORY_LENGTH = '500'
+local KEYED_HISTORY_LENGTH, KEYED_HISTORY_TTL = '2000', '604800000'
 local DIRTY_LIMIT = 10000
 local NOTHING = {}
 
 -- Events of a key that its parent's history has too. The controller reports them.
 local REPORTED = {
   opened = true, failed = true, closed = true, expired = true, lost = true, reclaimed = true, ['force-released'] = true,
-  reopened = true, superseded = true,
+  reopened = true, superseded = true, overdue = true,
+}
+
+-- Events that begin, change or end the leases of a key. explain/past/leases.py reads them.
+local ABOUT_LEASES = {
+  granted = true, resized = true, joined = true, superseded = true, overdue = true, released = true, reclaimed = true,
+  ['force-released'] = true, expired = true, lapsed = true, returned = true, completed = true, failed = true,
+  reset = true, deleted = true,
 }
 
 -- Collects a field of the object's hash; save() writes all of them at once. Setting a field again replaces it, because
@@ -58,11 +66,24 @@ local function read_fields(meta)
 end
 
 -- Appends an event. All events have the same fields in the same order, so a stream node stores the names only once.
--- Only a grant of `slots` has one more.
-local function record(object, kind, holder, token, permits, detail, name, slots)
+-- Only some have `slots`, or `more`: a list of names and values.
+-- A keyed object with permits has a second stream, in which the leases of its keys outlive the keys. That has a TTL,
+-- because earlier releases leave it behind when they delete the object.
+local function record(object, kind, holder, token, permits, detail, name, slots, more)
+  if slots then
+    more = {'slots', slots, unpack(more or NOTHING)}
+  end
   call('XADD', object.events, 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder', holder,
-    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '',
-    unpack(slots and {'slots', slots} or NOTHING))
+    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '', unpack(more or NOTHING))
+  if object.leases and (object.parent and ABOUT_LEASES[kind] or object.keyed and not object.parent) then
+    local whole_object = object.parent or object.meta
+    local history = whole_object .. ':history'
+    local exists = kind == 'granted' or call('HGET', whole_object, 'epoch')
+    try('XADD', history, 'MAXLEN', '~', KEYED_HISTORY_LENGTH, '*', 'type', kind, 'holder', holder, 'token', token,
+      'permits', permits, 'detail', kind ~= 'completed' and detail or '', 'key', object.key or '',
+      'limit', kind == 'granted' and text(object.permits) or '', unpack(more or NOTHING))
+    try('PEXPIRE', history, exists and KEYED_HISTORY_TTL or WAITER_TTL)
+  end
   if not object.epoch then
     call('PEXPIRE', object.events, WAITER_TTL)
   end

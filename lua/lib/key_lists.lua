@@ -43,12 +43,22 @@ local function end_at(key, moment)
   end
 end
 
-local function end_with_last_key(parent)
-  local moment = last_score(keys_key(parent))
+local function end_lists(parent, moment)
   end_at(keys_key(parent), moment)
   end_at(busy_key(parent), moment)
   end_at(ends_key(parent), moment)
 end
+
+local function end_with_last_key(parent)
+  end_lists(parent, last_score(keys_key(parent)))
+end
+
+-- Keeps the lists of a deleted object for a successor. Its status needs them: a restore knows no other leases.
+function key_lists.leave(parent)
+  end_lists(parent, NOW + MEMORY_TTL)
+end
+
+key_lists.take_over = end_with_last_key
 
 function key_lists.clear(parent)
   call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent))

@@ -2,7 +2,7 @@
 
 --@export acquire_keys, alive_key, awaited_key, dirty_key, guest_of, guests_key, hold_key, holds_key, id_of, index_key
 --@export is_parked, lease_key, meta_of, names_key, namespace_of, pulse_key, request_key, sequence_key, spare_key
---@export split_id
+--@export evaluated_key, split_id
 --@export waiters_key, wake_key
 
 -- All objects of the namespace.
@@ -47,6 +47,11 @@ end
 -- When a controller has last reached Redis.
 local function pulse_key()
   return PREFIX .. 'pulse'
+end
+
+-- The gate of the namespace that was evaluated last, for a few seconds.
+local function evaluated_key()
+  return PREFIX .. 'evaluated'
 end
 
 -- The leases that outlast their pods.

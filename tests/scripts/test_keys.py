@@ -271,6 +271,20 @@ def test_a_custom_resource_that_replaces_another_takes_over_the_living_leases_of
     assert key.lock(timeout=0, holder="b").token > lease.token
 
 
+@pytest.mark.parametrize("seconds, holders", [(1, [["a"]]), (61, [])])
+def test_a_successor_lists_the_keys_that_it_takes_over_before_their_next_use(bench, seconds, holders):
+    """A restore knows only the leases that the status has listed."""
+    mutex = define(bench, "mutex", owner="cr/1")
+    bench.k.mutex("x", key="new").lock(timeout=0, holder="a", ttl="1h")
+    ask(bench, "b", "mutex/x/endless", ttl_ms=0).attempt()
+    mutex.delete(owner="cr/1")
+    assert not [key for key in keys_without_ttl(bench.client) if "mutex/x" in key or "mutex:x" in key]
+    bench.clock.advance(seconds * 1000)
+    define(bench, "mutex", owner="cr/2")
+    listed = read_keys(bench, "mutex").statuses
+    assert [[lease.holder for lease in key.holders] for key in listed if key.holders] == holders
+
+
 @pytest.mark.parametrize("end", ["delete", "reset"])
 @pytest.mark.extended(after=1)
 def test_keys_that_are_held_without_an_end_vanish_after_their_object_has_ended(bench: Bench, end: str) -> None:

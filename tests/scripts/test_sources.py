@@ -78,11 +78,11 @@ def test_an_operation_starts_with_what_it_is_for_and_registers_itself(name: str)
 
 def test_the_names_of_reply_codes_are_replaced_by_the_codes() -> None:
     _, source = build(files_of(library="return {NOT_HELD, 'OPENED', OPEN}\n"))
-    assert source.endswith("\nreturn {'not-held','OPENED','open'}\n")
+    assert source.endswith("\nreturn{'not-held','OPENED','open'}\n")
 
 
 def test_the_durations_of_the_functions_are_those_of_the_library() -> None:
-    found = dict(re.findall(r"^local ([A-Z_]+) = (\d+)$", SOURCE.partition("\nlocal call")[0], re.MULTILINE))
+    found = dict(re.findall(r"^local ([A-Z_]+)=(\d+)$", SOURCE.partition("\nlocal call")[0], re.MULTILINE))
     assert found
     assert found == {name: str(getattr(durations, name)) for name in found}
 

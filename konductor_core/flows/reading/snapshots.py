@@ -17,6 +17,8 @@ from konductor_core.models import (
     STATUSES,
     Arrival,
     BarrierStatus,
+    Check,
+    Competitor,
     Failure,
     GateStatus,
     Hold,
@@ -30,6 +32,7 @@ from konductor_core.models import (
     WaitGroupStatus,
 )
 from konductor_core.models.objects import Missing
+from konductor_core.models.pauses import SlotPause
 from konductor_core.models.storing import decoder
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
@@ -37,7 +40,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED, mode_of
 from konductor_core.values.guests import guest_of
 from konductor_core.values.identity import Kind
-from konductor_core.values.legacy import failure_facts
+from konductor_core.values.legacy import deferred_stop, failure_facts
 from konductor_core.values.members import split_member
 from konductor_core.values.names import unescaped
 from konductor_core.values.process import split_place
@@ -85,6 +88,8 @@ def _status(keys: ObjectKeys, words: list[Any]) -> Any:  # noqa: ANN401 - the st
     meta = to_record(reply["hash"])
     if "limit" in meta:  # see lua/lib/limits.lua
         meta["permits"] = meta["limit"]
+        if "narrowed" in meta and "allslots" in meta:
+            meta |= {"permits": meta["alllimit"], "slots": meta["allslots"]}
     if not meta.get("keyttl"):  # an earlier release leaves them behind when it replaces a keyed semaphore
         meta.pop("overrides", None)
     return decoder(STATUSES[keys.kind])(
@@ -131,19 +136,26 @@ def _of_permits(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -
     own_pause, parents_pause = reply.get("pauses", ("", ""))
     newest = Newest.parse(meta.get("latest") if "conflict" in meta else "")
     winners = {newest.stops: newest.holder} if meta.get("conflict") == "Replace" else {}
+    max_hold_ms = int(meta.get("maxhold") or 0)
     values: dict[str, Any] = {
         "pauses": Pause.in_force(own_pause, parents_pause, keys.key),
-        "holders": tuple(_holder(keys, row, winners.get(row["token"], "")) for row in rows_of(reply, "holders")),
+        "holders": tuple(
+            _holder(keys, row, winners.get(row["token"], ""), max_hold_ms) for row in rows_of(reply, "holders")
+        ),
         "waiters": waiters_of(keys, rows_of(reply, "waiters")),
         "holds": tuple(map(decoder(Hold), rows_of(reply, "holds"))),
         "namespaces": tuple(map(decoder(NamespaceUse), rows_of(reply, "namespaces"))),
         "counters": {name: int(meta.get(field) or 0) for field, name in _PERMIT_COUNTERS.items()},
     }
+    if keys.kind is Kind.SEMAPHORE and "slots" in meta:
+        values["paused_slots"] = SlotPause.parse_lines(meta.get("slotpauses", ""))
     if keys.kind is Kind.ONCE:
         values["listeners"] = listeners_of(rows_of(reply, "listeners"))
     if keys.kind is Kind.MUTEX:
         newest = newest if newest.time_ms else Newest()
         values |= {"newest": newest.holder, "newest_ms": newest.time_ms or None, "newest_uid": newest.work}
+        values["holder_outdated"] = any(deferred_stop(lease.token) == newest.stops for lease in values["holders"])
+        values["competitors"] = tuple(map(decoder(Competitor), rows_of(reply, "competitors")))
     return values
 
 
@@ -169,9 +181,13 @@ def _who(of: ObjectKeys | ObjectRef, row: dict[str, Any]) -> dict[str, Any]:
     return {"pod": pod, "within": within, "mode": mode, "namespace": guest_of(row["holder"], of.namespace)}
 
 
-def _holder(keys: ObjectKeys, row: dict[str, Any], winner: str) -> Holder:
+def _holder(keys: ObjectKeys, row: dict[str, Any], winner: str, max_hold_ms: int) -> Holder:
     if not row["since"]:  # the lease's hash has expired just now
         row |= {"permits": row["permits"] or 1, "since": 0}
+    elif max_hold_ms:
+        row["due"] = int(row["since"]) + max_hold_ms
+    else:  # the removal of the limit takes a request to stop back
+        row["overdue"] = ""
     return decoder(Holder)(row, members=_members(row["members"]), superseded_by=winner, **_who(keys, row))
 
 
@@ -190,7 +206,12 @@ _LATCHES: Final = frozenset({Kind.BARRIER, Kind.WAITGROUP, Kind.GATE})
 
 def _of_latch(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> dict[str, Any]:
     values: dict[str, Any] = {"waiters": listeners_of(rows_of(reply, "listeners"))}
+    if meta["phase"] not in {"Waiting", "Failed"}:
+        values["is_superseded"] = False
     if keys.kind is Kind.GATE:
+        if indexes := meta.get("supersededchecks", "").split():
+            checks = enumerate(json.loads(meta.get("checks") or "[]"))
+            values["checks"] = tuple(Check(**check, is_superseded=str(index) in indexes) for index, check in checks)
         return values
     if keys.kind is Kind.WAITGROUP:
         for name in ("members", "finished"):
@@ -276,18 +297,20 @@ def glance(keys: ObjectKeys) -> Flow[Any]:
 
 @dataclass(frozen=True, slots=True)
 class KeysStatus:
-    """Some keys of a keyed object: the busiest first, then the newest, then those used last.
-
-    `total` is the number of keys that are not forgotten yet, `busy` the number of those that are held or waited for.
-    `longest_ms` is the longest TTL that a lease of any key has had, infinite for one without an end.
-    """
+    """Some keys of a keyed object."""
 
     total: int
+    """The number of keys that are not forgotten yet."""
     busy: int
+    """The number of keys that are held or waited for."""
     longest_ms: float
+    """The longest TTL that a lease of any key has had, infinite for one without an end."""
     now_ms: int
+    """The server's time, in milliseconds since 1970."""
     next_change_ms: int
+    """The next time at which the status changes without a call."""
     statuses: tuple[Status, ...]
+    """The keys: the busiest first, then the newest, then those used last."""
 
 
 KEY_PAGES: Final = 1_000
