@@ -27,6 +27,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "get": ("koncli.commands.get:get", "Show objects of one, several or all kinds."),
     "status": ("koncli.commands.get:status", "Show one object."),
     "events": ("koncli.commands.events:events", "Print the events of objects."),
+    "history": ("koncli.commands.history:history", "Show who has held an object, and for how long."),
     "exec": ("koncli.commands.exec:exec_", "Run a command while holding permits."),
     "explain": ("koncli.commands.explain:explain", "Explain why a request waits."),
     "rerun": ("koncli.commands.rerun:rerun", "Start failed Jobs again, and reopen their barriers."),

@@ -14,6 +14,8 @@ from konductor_core.values.identity import ObjectRef
 
 Document = Mapping[str, object] | Sequence[object]
 
+GREY = "bright_black"
+
 PHASE_COLORS = {
     "Open": "green",
     "Ready": "green",
@@ -21,6 +23,7 @@ PHASE_COLORS = {
     "Available": "green",
     "Unlocked": "green",
     "Failed": "red",
+    "Superseded": GREY,
     "Waiting": "yellow",
     "Full": "yellow",
     "Paused": "yellow",

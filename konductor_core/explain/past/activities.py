@@ -5,23 +5,41 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
+from konductor_core.explain.live.graph import failures, is_superseded
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.values.guests import guest_of, holder_in
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from konductor_core.explain.live.graph import WaitGraph
-    from konductor_core.models import Event
+    from konductor_core.models import Event, Status
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["ACTS", "ARRIVALS", "Activity", "Replay", "Trigger"]
+__all__ = [
+    "ACTS",
+    "ARRIVALS",
+    "LEASE_ENDS",
+    "SPECIFIES",
+    "WAIT_ENDS",
+    "Activity",
+    "Replay",
+    "Trigger",
+    "ended_at",
+    "superseded_events",
+]
 
 ARRIVALS: Final = frozenset({"arrived", "finished"})
 """Types of events by which a participant lets an object open."""
 
-_SPECIFIES: Final = frozenset({"created", "updated", "replaced"})
+LEASE_ENDS: Final = ("released", "force-released", "reclaimed", "expired", "returned", "lapsed", "failed", "completed")
+"""Types of events that end the lease of their holder."""
+
+WAIT_ENDS: Final = ("timeout", "cancelled", "ejected", "abandoned", "moved")
+"""Types of events by which a request leaves a queue without a grant."""
+
+SPECIFIES: Final = frozenset({"created", "updated", "replaced"})
 
 Doing: TypeAlias = Literal["waited", "held", "arrived", "started", "failed"]
 
@@ -61,6 +79,23 @@ class _Begun:
     start_ms: int
     permits: int = 1
     token: int | None = None
+    is_superseded: bool = False
+
+
+def ended_at(event: Event) -> int:
+    """Return when the lease or wait ended that an event ends. An expiry is noticed later, by the next function."""
+    if event.type in {"expired", "lapsed"}:
+        return min(event.at_ms, event.until_ms or event.at_ms)
+    return event.at_ms
+
+
+def superseded_events(status: Status | None, events: Iterable[Event]) -> list[Event]:
+    """Return the failures in an object's history, oldest first, that its status puts down to superseded work."""
+    latest = {(event.type, event.holder or ""): event for event in events}
+    wanted = [("participant-failed", failure.id) for failure in failures(status) if not failure.needs_action]
+    if status and status.phase == "Failed" and is_superseded(status):
+        wanted.append(("failed", ""))
+    return [latest[what] for what in wanted if what in latest]
 
 
 class Replay:
@@ -95,6 +130,7 @@ class Replay:
         """The index in `found` of the leases that ended with their object. A successor may take them over."""
         self._opened_ms = 0
         self._arriving_ms = 0
+        self._superseded = {event.id for event in superseded_events(status, events)}
         for event in events:
             if event.type in ACTS and not event.key:  # else it is in the history of that key, too
                 ACTS[event.type](self, event)
@@ -114,6 +150,13 @@ class Replay:
         if begun := self._queue.pop(holder, None):
             self._add("waited", holder, begun, event)
         self._cause = Trigger(event.at_ms, event.type, holder)
+
+    def supersede(self, event: Event) -> None:
+        """End the wait of a loser. A holder keeps its lease until it has stopped."""
+        if lease := self._held.get(event.holder or ""):
+            lease.is_superseded = True
+        elif event.holder in self._queue:
+            self.leave(event)
 
     def grant(self, event: Event) -> None:
         """End a wait, if there was one, and begin a lease."""
@@ -158,7 +201,7 @@ class Replay:
         """Note a change of the object. All leases end with it, except when only its spec changes."""
         if event.holder:  # of a request that was replaced, and continues to wait
             return
-        if event.type in _SPECIFIES and event.permits is not None:
+        if event.type in SPECIFIES and event.permits is not None:
             self.limits.append((event.at_ms, event.permits))
         if event.type == "reset":
             self.resets.append(event.at_ms)
@@ -182,7 +225,8 @@ class Replay:
 
     def fail(self, event: Event) -> None:
         """Note that a participant has failed."""
-        self.found.append(Activity(event.who, self.ref, "failed", event.at_ms, event.at_ms, "failed"))
+        outcome = "superseded" if event.id in self._superseded else "failed"
+        self.found.append(Activity(event.who, self.ref, "failed", event.at_ms, event.at_ms, outcome))
 
     def listen(self, event: Event) -> None:
         """Note a wait that the next opening or failure ends."""
@@ -193,11 +237,12 @@ class Replay:
         cause = self._cause
         if cause is None or self.ref.kind == Kind.GATE or event.type == "failed":
             cause = Trigger(event.at_ms, event.type, "", event.detail or "")
+        outcome = "superseded" if event.id in self._superseded else event.type
         for each in self._listened:
             holder, start_ms = each.holder or "", min(each.since_ms or each.at_ms, each.at_ms)
             if each.name:
                 self.pods[holder] = holder_in(self.ref.namespace, guest_of(holder, self.ref.namespace), each.name)
-            self.found.append(Activity(holder, self.ref, "waited", start_ms, each.at_ms, event.type, cause=cause))
+            self.found.append(Activity(holder, self.ref, "waited", start_ms, each.at_ms, outcome, cause=cause))
         self._listened.clear()
         self._opened_ms = event.at_ms
         if self._arriving_ms:
@@ -205,10 +250,10 @@ class Replay:
             self._arriving_ms = 0
 
     def _add(self, kind: Doing, holder: str, begun: _Begun, end: Event, cause: Trigger | None = None) -> None:
-        # An expiry is noticed later, by the next function.
-        end_ms = min(end.at_ms, end.until_ms or end.at_ms) if end.type in {"expired", "lapsed"} else end.at_ms
+        end_ms = ended_at(end)
         start_ms = min(begun.start_ms, end_ms)
-        self.found.append(Activity(holder, self.ref, kind, start_ms, end_ms, end.type, begun.permits, cause))
+        outcome = "superseded" if begun.is_superseded else end.type
+        self.found.append(Activity(holder, self.ref, kind, start_ms, end_ms, outcome, begun.permits, cause))
 
     # ------------------------------------------------------------------ the present
 
@@ -229,12 +274,12 @@ class Replay:
 
 ACTS: Final[Mapping[str, Callable[[Replay, Event], None]]] = {
     "queued": Replay.queue,
-    **dict.fromkeys(("timeout", "cancelled", "ejected", "abandoned", "moved"), Replay.leave),
+    **dict.fromkeys(WAIT_ENDS, Replay.leave),
+    "superseded": Replay.supersede,
     "granted": Replay.grant,
     "resized": Replay.resize,
-    **dict.fromkeys(("released", "force-released", "reclaimed", "expired", "returned", "lapsed"), Replay.end),
-    **dict.fromkeys(("failed", "completed"), Replay.end),
-    **dict.fromkeys((*_SPECIFIES, "restored", "reset", "deleted"), Replay.change),
+    **dict.fromkeys(LEASE_ENDS, Replay.end),
+    **dict.fromkeys((*SPECIFIES, "restored", "reset", "deleted"), Replay.change),
     **dict.fromkeys(ARRIVALS, Replay.arrive),
     "participant-failed": Replay.fail,
     "waited": Replay.listen,

@@ -10,8 +10,7 @@ from konductor_core.explain.live.graph import Absent
 from konductor_core.explain.past.deeds import deed
 from konductor_core.explain.past.runs import end_of, of_jobs
 from konductor_core.models.barrier import BarrierStatus
-from konductor_core.models.gate import GateStatus
-from konductor_core.values.identity import Kind
+from konductor_core.models.gate import WORKLOADS, GateStatus
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -135,7 +134,7 @@ class _Search:
         if not isinstance(status, GateStatus):
             return ""
         refs, origin_of = {each.ref for each in status.checks}, self._graph.origins.of
-        names = {ref.name for ref in refs if ref.kind not in set(Kind)}
+        names = {ref.name for ref in refs if ref.kind in WORKLOADS}
         found = [
             each
             for each in self._all

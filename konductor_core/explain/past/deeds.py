@@ -33,6 +33,7 @@ _CAUSES: Final = {
 _GIVEN_UP: Final = {
     "timeout": "and gave up",
     "cancelled": "and was cancelled",
+    "superseded": "and was superseded",
     "abandoned": "and died",
     "moved": "and went on to wait for another object",
     "ejected": "and was refused, because it asked for more than there is",
@@ -44,6 +45,7 @@ _LOST: Final = {
     "expired": "until the lease expired",
     "lapsed": "and did not confirm the grant",
     "failed": "and failed",
+    "superseded": "and was superseded",
     "reset": "until it was reset",
     "deleted": "until it was deleted",
     "replaced": "until it was replaced",
@@ -64,7 +66,7 @@ def deed(graph: WaitGraph, each: Activity) -> str:
         case "held":
             return f"held {name} for {taken}" + (f", {_LOST[each.outcome]}" if each.outcome in _LOST else "")
         case "failed":
-            return f"failed before it arrived at {name}"
+            return f"{'was superseded' if each.outcome == 'superseded' else 'failed'} before it arrived at {name}"
         case "started":
             return f"was allowed to start by {name}"
     return f"{'was done' if each.outcome == 'finished' else 'arrived'} at {name}"

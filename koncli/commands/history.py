@@ -1,0 +1,107 @@
+"""`koncli history`: one row for each lease of an object, and how busy the object was."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from koncli.arguments.parameters import DURATION
+from koncli.arguments.targets import parse_one
+from koncli.arguments.usage import Command
+from koncli.output.leases import cells, max_hold_ms, mode, summary
+from konductor_core.errors import InvalidInput, NotFound
+from konductor_core.explain.past.lease_history import read_lease_history
+from konductor_core.values.amounts import LEASED
+from konductor_core.values.durations import date_time, rfc3339, to_ms
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from koncli.app import App
+    from konductor_core.explain.past.lease_history import LeaseHistory, Spread
+    from konductor_core.explain.past.leases import PastLease
+
+
+@click.command("history", cls=Command, example="koncli history semaphore/load-concurrency --since 12h")
+@click.argument("words", nargs=-1, required=True, metavar="KIND/NAME[/KEY]")
+@click.option("--since", type=DURATION, help="Only the leases that were held within this time; by default all.")
+@click.pass_obj
+def history(app: App, words: tuple[str, ...], since: str | None) -> None:
+    """Show each lease of a semaphore, lock, lease or once: who waited and held for how long, and how it ended.
+
+    Below the rows are the median and 95th percentile of both times, and the share of the time in which all permits
+    were in use; a paused slot counts as free. Requests that were never granted have no row: `koncli events` has them.
+    -o wide adds pods and tokens.
+
+    Redis keeps about 250 leases of an object, and fewer if requests had to wait. A keyed object keeps about 1,000 for
+    all its keys, expired ones included, until it is unused for a week. The last line says where the history is cut
+    off. A time that is not recorded is shown as `?`, and left out of the summary. Leases of keys are missing if a
+    client of 0.2.0 or earlier has taken them.
+
+    Jobs and runs are known for pods, in a cluster or a local run: the present ones and the last 1,000 of a namespace.
+    """
+    ref = parse_one(words, app.settings.namespace)
+    if ref.kind not in {*LEASED, Kind.ONCE}:
+        raise InvalidInput(f"{ref.id} has no leases", hint=f"its past is in: koncli events {ref.id} -n {ref.namespace}")
+    span_ms = None if since is None else to_ms(since)
+    try:
+        past = app.client(ref.namespace, whole=True).driver.run(read_lease_history(ref, span_ms))
+    except NotFound as error:
+        error.hint = f"a history ends with its object; list the objects: koncli get -n {ref.namespace}"
+        raise
+    holders = dict.fromkeys(lease.holder for lease in past.leases)
+    app.out.show(lambda: _document(past), lambda: _text(app, past), holders)
+
+
+def _text(app: App, past: LeaseHistory) -> str:
+    rows = []
+    for lease in past.leases:
+        row = cells(past, lease)
+        if app.out.wide:
+            row |= {"TOKEN": str(lease.token or ""), "PODS": ",".join(past.work_of(lease).pods)}
+        rows.append(row)
+    table = f"no leases of {past.ref.id} since {date_time(past.start_ms)} UTC"
+    if rows:
+        headers = [header for header in rows[0] if any(row[header] for row in rows)]
+        table = app.out.table(headers, ([row[header] or "-" for header in headers] for row in rows))
+    return f"{table}\n\n{app.out.fields(summary(past))}".rstrip()
+
+
+def _document(past: LeaseHistory) -> dict[str, object]:
+    return {
+        **past.ref.to_dict(),
+        "since": rfc3339(past.start_ms),
+        "observedAt": rfc3339(past.now_ms),
+        "cutOff": past.is_cut,
+        "leases": [_lease(past, lease) for lease in past.leases],
+        "waited": _spread(past.waited),
+        "held": _spread(past.held),
+        "full": {"share": round(past.full_share, 4), "since": rfc3339(past.measured_ms)},
+    }
+
+
+def _lease(past: LeaseHistory, lease: PastLease) -> dict[str, object]:
+    fields = {
+        "holder": lease.holder,
+        **past.work_of(lease)._asdict(),
+        "key": lease.key,
+        "slots": list(lease.slots),
+        "permits": lease.permits if past.ref.kind == Kind.SEMAPHORE else None,
+        "mode": mode(past, lease),
+        "token": lease.token,
+        "grantedAt": lease.granted_ms and rfc3339(lease.granted_ms),
+        "endedAt": lease.ended_ms and rfc3339(lease.ended_ms),
+        "waitedMs": lease.waited_ms,
+        "heldMs": past.held_so_far(lease),
+        "outcome": lease.outcome,
+        "detail": lease.detail,
+        "maxHoldMs": max_hold_ms(lease),
+        "supersededBy": lease.stop.detail if lease.stop and lease.stop.type == "superseded" else None,
+    }
+    return {name: value for name, value in fields.items() if value not in (None, "", [])}
+
+
+def _spread(spread: Spread | None) -> dict[str, int]:
+    if spread is None:
+        return {"leases": 0}
+    return {"leases": spread.leases, "medianMs": spread.median_ms, "p95Ms": spread.p95_ms}

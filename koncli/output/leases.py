@@ -1,0 +1,94 @@
+"""The words for past leases, which `koncli history` and the object's page share."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from konductor_core.explain.live.sentences import counted
+from konductor_core.values.amounts import mode_of
+from konductor_core.values.durations import about, date_time, to_text
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from konductor_core.explain.past.lease_history import LeaseHistory, Spread
+    from konductor_core.explain.past.leases import PastLease
+
+__all__ = ["cells", "max_hold_ms", "mode", "summary"]
+
+_ENDS = {
+    "held": "still held",
+    "lapsed": "never confirmed",
+    "returned": "returned unused",
+    "unknown": "not recorded",
+}
+
+
+def cells(history: LeaseHistory, lease: PastLease) -> dict[str, str]:
+    """Return the row of a lease by its columns. `?` is a time that the history does not have."""
+    work = history.work_of(lease)
+    return {
+        "GRANTED (UTC)": "?" if lease.granted_ms is None else date_time(lease.granted_ms),
+        "HOLDER": lease.holder,
+        "JOB": ",".join(work.jobs),
+        "RUN": work.run,
+        "KEY": lease.key,
+        "SLOT": ",".join(lease.slots),
+        "PERMITS": str(lease.permits or "?") if history.ref.kind == Kind.SEMAPHORE else "",
+        "MODE": mode(history, lease),
+        "WAITED": "?" if lease.waited_ms is None else about(lease.waited_ms),
+        "HELD": _held(history, lease),
+        "END": _end(lease),
+    }
+
+
+def mode(history: LeaseHistory, lease: PastLease) -> str:
+    """Return `read` or `write` for a lease of an RWMutex, else nothing."""
+    return mode_of(lease.permits) if lease.permits and history.ref.kind == Kind.RWMUTEX else ""
+
+
+def max_hold_ms(lease: PastLease) -> int | None:
+    """Return the limit that a lease has exceeded, if it has."""
+    limit = lease.stop.detail if lease.stop and lease.stop.type == "overdue" else None
+    return int(limit) if limit and limit.isdecimal() and len(limit) < 20 else None
+
+
+def _held(history: LeaseHistory, lease: PastLease) -> str:
+    if lease.end == "started" or not lease.was_taken:
+        return ""
+    if (held_ms := history.held_so_far(lease)) is not None:
+        return about(held_ms)
+    if lease.ended_ms and lease.ended_ms > history.start_ms:
+        return f">{about(lease.ended_ms - history.start_ms)}"
+    return "?"
+
+
+def _end(lease: PastLease) -> str:
+    end = _ENDS.get(lease.end, lease.end)
+    if lease.stop is None:
+        return f"{end} ({lease.detail})" if lease.detail else end
+    if lease.stop.type == "superseded":
+        return f"superseded by {lease.stop.detail} ({end})"
+    limit_ms = max_hold_ms(lease)
+    return f"exceeded maxHold{f' of {to_text(limit_ms)}' if limit_ms else ''} ({end})"
+
+
+def summary(history: LeaseHistory) -> list[tuple[str, str]]:
+    """Return the labels and texts that stand below the rows."""
+    period = f"{about(history.now_ms - history.measured_ms)} since {date_time(history.measured_ms)} UTC"
+    full = f"{history.full_share:.0%} of the {period}"
+    if not history.ref.key and any(lease.key for lease in history.leases):
+        full += " (at least one key)"
+    cut = f"Redis has no events from before {date_time(history.start_ms)} UTC; leases that ended earlier are missing"
+    lines = [
+        ("Waited", _spread(history.waited, "lease")),
+        ("Held", _spread(history.held, "ended lease")),
+        ("Full", full if history.leases else ""),
+        ("Cut off", cut if history.is_cut else ""),
+    ]
+    return [(label, text) for label, text in lines if text]
+
+
+def _spread(spread: Spread | None, noun: str) -> str:
+    if spread is None:
+        return ""
+    return f"median {about(spread.median_ms)}, 95th percentile {about(spread.p95_ms)} ({counted(spread.leases, noun)})"

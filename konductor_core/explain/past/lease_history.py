@@ -1,0 +1,234 @@
+"""The leases of one object within a period, with their Jobs and a summary. `koncli history` and its page show them."""
+
+from __future__ import annotations
+
+import math
+import statistics
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass
+from operator import itemgetter
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
+
+from konductor_core.errors import NotFound
+from konductor_core.explain.past.activities import SPECIFIES, WAIT_ENDS
+from konductor_core.explain.past.leases import EVENTS_READ, LeaseLog, PastLease
+from konductor_core.flows.protocol import objects
+from konductor_core.flows.reading import origins
+from konductor_core.flows.reading.scenes import KEYS_READ
+from konductor_core.flows.reading.snapshots import read_keys, read_permits
+from konductor_core.models import SemaphoreStatus
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.guests import guest_of, holder_in
+from konductor_core.values.identity import Kind
+from konductor_core.values.process import split_place
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.models import Event, PermitStatus, SemaphoreSpec
+    from konductor_core.models.permits import LockSpec
+    from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.origins import Origin
+
+__all__ = ["LeaseHistory", "Spread", "Work", "lease_history", "read_lease_history"]
+
+HOLDERS_READ: Final = 5_000
+
+
+class Spread(NamedTuple):
+    """The median and the 95th percentile, by nearest rank, of the times of some leases."""
+
+    leases: int
+    median_ms: int
+    p95_ms: int
+
+    @classmethod
+    def of(cls, times: Iterable[int | None]) -> Spread | None:
+        """Return the spread of the times that are known; None if none is."""
+        known = sorted(ms for ms in times if ms is not None)
+        if not known:
+            return None
+        return cls(len(known), round(statistics.median(known)), known[math.ceil(len(known) * 95 / 100) - 1])
+
+
+class Work(NamedTuple):
+    """The pods that have held a lease, their Jobs and their run, as far as these were recorded."""
+
+    pods: list[str]
+    jobs: list[str]
+    run: str
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseHistory:
+    """The leases that were held between `start_ms` and `now_ms`, the oldest first.
+
+    With `is_cut`, an earlier time was asked for, of which Redis has no events. `full_ms` is the time since
+    `measured_ms` in which all permits were in use: of a keyed object, those of at least one key.
+    """
+
+    ref: ObjectRef
+    leases: Sequence[PastLease]
+    start_ms: int
+    now_ms: int
+    is_cut: bool
+    full_ms: int
+    measured_ms: int
+    origins: Mapping[str, Origin]
+
+    @property
+    def waited(self) -> Spread | None:
+        """The waits before the grants."""
+        return Spread.of(lease.waited_ms for lease in self.leases if lease.was_taken)
+
+    @property
+    def held(self) -> Spread | None:
+        """The hold times of the leases that have ended."""
+        return Spread.of(lease.held_ms for lease in self.leases)
+
+    @property
+    def full_share(self) -> float:
+        """The share of the time in which all permits were in use, from 0 to 1."""
+        return self.full_ms / max(1, self.now_ms - self.measured_ms)
+
+    def held_so_far(self, lease: PastLease) -> int | None:
+        """Return the hold time of a lease, also of one that has not ended."""
+        return self.now_ms - lease.seen_ms if lease.end == "held" else lease.held_ms
+
+    def work_of(self, lease: PastLease) -> Work:
+        """Return who has worked under a lease."""
+        namespace = self.ref.namespace
+        home = guest_of(lease.holder, namespace) or namespace
+        pods = [lease.holder] if lease.holder in self.origins else []
+        for pod, _ in map(split_place, lease.pods):
+            if pod:
+                pods.append(holder_in(namespace, home, pod))
+        known = [self.origins[pod] for pod in pods if pod in self.origins]
+        jobs = [origin.name for origin in known if origin.kind == "Job"]
+        run = next((origin.run for origin in known if origin.run), "")
+        return Work(list(dict.fromkeys(pods)), list(dict.fromkeys(jobs)), run)
+
+
+def read_lease_history(ref: ObjectRef, span_ms: int | None) -> Flow[LeaseHistory]:
+    """Read the leases of an object, or of a key that may have expired. Raises `NotFound`, `Unavailable`."""
+    kind = Kind(ref.kind)
+    keys = ObjectKeys(ref.namespace, kind, ref.name)
+    statuses = [(yield from read_permits(keys, HOLDERS_READ, 0))]
+    is_keyed, in_use = statuses[0].spec.keyed, [ref.key] if ref.key else []
+    if is_keyed and not ref.key:
+        log = LeaseLog()
+        for event in (yield from objects.events(keys, EVENTS_READ, None, of_keys=True)):
+            log.play(event)
+        busy = yield from read_keys(keys, KEYS_READ, items=0)
+        in_use = sorted({key for key, _ in log.open if key} | {status.key for status in busy.statuses})
+    for key in in_use:
+        with suppress(NotFound):
+            statuses.append((yield from read_permits(ObjectKeys(ref.namespace, kind, ref.name, key), HOLDERS_READ, 0)))
+    # The events come last, because reading a status records the expiries that are due.
+    events = yield from objects.events(keys, EVENTS_READ, None, of_keys=is_keyed)
+    now_ms = max(status.now_ms for status in statuses)
+    return lease_history(ref, statuses, events, (yield from origins.read(ref.namespace)), now_ms, span_ms=span_ms)
+
+
+def lease_history(
+    ref: ObjectRef,
+    statuses: Sequence[PermitStatus],
+    events: Sequence[Event],
+    pods: Mapping[str, Origin],
+    now_ms: int,
+    *,
+    span_ms: int | None = None,
+) -> LeaseHistory:
+    """Return the leases of the last `span_ms`, or all. `statuses` are the object's, then those of its keys in use."""
+    status = statuses[0]
+    first_ms, now_ms = (events[0].at_ms, max(now_ms, events[-1].at_ms)) if events else (now_ms, now_ms)
+    asked_ms = 0 if span_ms is None else now_ms - span_ms
+    start_ms, is_cut = max(first_ms, asked_ms), asked_ms < first_ms and not _is_whole(events)
+    if ref.key or not status.spec.keyed:
+        events = [event for event in events if event.key in {None, ref.key}]
+        statuses = [status, *(other for other in statuses[1:] if other.key == ref.key)]
+    leases = sorted(_leases(statuses, events), key=lambda lease: lease.granted_ms or 0)
+    leases = [lease for lease in leases if lease.end == "held" or (lease.ended_ms or lease.seen_ms) >= asked_ms]
+    limits = _limits(statuses, events)
+    measured_ms = start_ms if status.spec.keyed else max(start_ms, limits[0][0])
+    full_ms = _full_time(leases, limits, measured_ms, now_ms)
+    return LeaseHistory(ref, leases, start_ms, now_ms, is_cut, full_ms, measured_ms, pods)
+
+
+def _is_whole(events: Iterable[Event]) -> bool:
+    """Tell if the events go back to the object's creation. Requests may have waited for that."""
+    for event in events:
+        if event.type != "queued" and event.type not in WAIT_ENDS:
+            return event.type == "created"
+    return False
+
+
+def _leases(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[PastLease]:
+    """Return the leases of the events and of the statuses, which were read before the events."""
+    window_ms = statuses[0].spec.window_ms if isinstance(statuses[0], SemaphoreStatus) else None
+    log = LeaseLog(window_ms)
+    leases: dict[PastLease, None] = {}
+    for event in events:
+        leases |= dict.fromkeys(log.play(event))
+    if window_ms is not None:
+        return list(leases)
+    over = {(lease.key, lease.token) for lease in leases.keys() - log.open.values()}
+    for status in statuses:
+        for held in status.holders:
+            if (status.key, held.token) not in over:
+                leases[log.adopt(status.key, held)] = None
+    by_key = {status.key: status for status in statuses}
+    for lease in log.open.values():
+        status = by_key.get(lease.key, statuses[0])
+        may_be_unlisted = lease.seen_ms >= status.now_ms or status.holders_total > len(status.holders)
+        if lease.ended_ms is None and may_be_unlisted:
+            lease.end = "held"
+    return list(leases)
+
+
+def _limits(statuses: Sequence[PermitStatus], events: Iterable[Event]) -> list[tuple[int, str, int]]:
+    """Return from when on which key had how many permits. Without a recorded number, the present one is in force."""
+    limits = []
+    for event in events:
+        if event.key and event.limit is not None:
+            limits.append((event.at_ms, event.key, event.limit))
+        elif event.type in SPECIFIES and event.permits is not None and isinstance(statuses[0], SemaphoreStatus):
+            limits.append((event.at_ms, "", event.permits))
+    recorded = {key for _, key, _ in limits}
+    for status in statuses:
+        spec = cast("LockSpec | SemaphoreSpec", status.spec)
+        if status.key not in recorded:
+            limits.append((0, status.key, spec.permits))
+    return limits
+
+
+def _full_time(leases: Iterable[PastLease], limits: Iterable[tuple[int, str, int]], start_ms: int, end_ms: int) -> int:
+    """Return for how long at least one key had all its permits in use. A lease of unknown size counts as one permit."""
+    steps: list[tuple[int, str, int, int | None]] = [(at_ms, key, 0, limit) for at_ms, key, limit in limits]
+    for lease in leases:
+        if lease.end == "unknown":
+            continue
+        before = 0
+        first = [(0, 1)] if lease.granted_ms is None else []
+        for at_ms, permits in (*first, *lease.sizes, (lease.ended_ms or end_ms, 0)):
+            steps.append((at_ms, lease.key, permits - before, None))
+            before = permits
+    in_use: Counter[str] = Counter()
+    capacity: dict[str, int] = {}
+    full: set[str] = set()
+    total_ms, last_ms = 0, start_ms
+    for at_ms, key, change, limit in sorted(steps, key=itemgetter(0)):
+        moment = min(max(at_ms, start_ms), end_ms)
+        if full:
+            total_ms += moment - last_ms
+        last_ms = moment
+        in_use[key] += change
+        if limit is not None:
+            capacity[key] = limit
+        if in_use[key] >= max(1, capacity.get(key, capacity.get("", math.inf))):
+            full.add(key)
+        else:
+            full.discard(key)
+    return total_ms

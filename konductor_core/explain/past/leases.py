@@ -1,0 +1,163 @@
+"""Pairs the grants in an object's events with their ends: one record for each lease. Pure.
+
+Unlike `activities`, this takes events one at a time and needs no snapshot of the namespace, so the controller can
+follow an object with it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.explain.past.activities import LEASE_ENDS, WAIT_ENDS, ended_at
+
+if TYPE_CHECKING:
+    from konductor_core.models import Event, Holder
+
+__all__ = ["EVENTS_READ", "LeaseLog", "PastLease"]
+
+EVENTS_READ: Final = 5_000
+"""More events than the functions keep in any stream."""
+
+
+@dataclass(slots=True, eq=False)
+class PastLease:
+    """One lease. A time is None if the events do not have it; `seen_ms` is the first moment that they know of it.
+
+    `end` is the type of the event that ended it, or `held`, `started` or `unknown`. `stop` is the event that had asked
+    its holder to stop. `sizes` has the permits from each moment on.
+    """
+
+    holder: str
+    key: str
+    seen_ms: int
+    token: int | None = None
+    granted_ms: int | None = None
+    waited_ms: int | None = None
+    ended_ms: int | None = None
+    end: str = "unknown"
+    detail: str = ""
+    stop: Event | None = None
+    slots: tuple[str, ...] = ()
+    sizes: list[tuple[int, int]] = field(default_factory=list)
+    pods: list[str] = field(default_factory=list)
+
+    @property
+    def permits(self) -> int | None:
+        """The most permits that it has had."""
+        return max((permits for _, permits in self.sizes), default=None)
+
+    @property
+    def outcome(self) -> str:
+        """How it ended. The reason for which a holder was stopped says more than the release that followed."""
+        return self.stop.type if self.stop and self.end != "held" else self.end
+
+    @property
+    def was_taken(self) -> bool:
+        """False if its waiter had died or given up, and never used the grant."""
+        return self.end not in {"lapsed", "returned"}
+
+    @property
+    def held_ms(self) -> int | None:
+        """The time from grant to end, if both are known and somebody has held it."""
+        if self.granted_ms is None or self.ended_ms is None or self.end == "started" or not self.was_taken:
+            return None
+        return self.ended_ms - self.granted_ms if self.ended_ms >= self.granted_ms else None
+
+
+class LeaseLog:
+    """Plays the events of an object, or of all its keys. Any order is accepted: users can write histories.
+
+    `open` has the leases that may still be held, by key and holder. An object with a `window_ms` counts starts.
+    """
+
+    def __init__(self, window_ms: int | None = None) -> None:
+        self.open: dict[tuple[str, str], PastLease] = {}
+        self._window_ms = window_ms
+        self._queued: dict[str, int] = {}
+
+    def play(self, event: Event) -> list[PastLease]:
+        """Return the leases that the event has begun, changed or ended."""
+        if not event.holder:
+            return self._end_all(event) if event.type in {"reset", "deleted", "replaced"} else []
+        if event.type == "queued":
+            self._queued.setdefault(event.holder, event.at_ms)
+        elif event.type in WAIT_ENDS or (event.type == "superseded" and not event.token):
+            self._queued.pop(event.holder, None)
+        elif event.type == "granted":
+            return [self._grant(event, event.holder)]
+        elif event.type in LEASE_ENDS:
+            return [self._end(event, event.holder)]
+        elif event.token and event.type in {"resized", "joined", "superseded", "overdue"}:
+            return [self._change(event, event.holder)]
+        return []
+
+    def adopt(self, key: str, held: Holder) -> PastLease:
+        """Return the record of a lease that a status lists, with what the events lack."""
+        lease = self._find(key, held.holder, held.token, held.since_ms)
+        if lease.granted_ms is None:
+            lease.granted_ms = lease.seen_ms = held.since_ms
+            lease.slots, lease.sizes = held.slots, [(held.since_ms, held.permits)]
+        lease.pods = list(dict.fromkeys([*lease.pods, *(user.pod for user in held.users if user.pod)]))
+        lease.end, lease.ended_ms, lease.detail = "held", None, ""
+        return lease
+
+    def trim(self, limit: int) -> None:
+        """Forget the oldest leases and waits beyond a limit. A follower that has missed their ends would keep them."""
+        for name in list(self.open)[:-limit]:
+            del self.open[name]
+        for holder in list(self._queued)[:-limit]:
+            del self._queued[holder]
+
+    def _find(self, key: str, holder: str, token: int | None, at_ms: int) -> PastLease:
+        """Return the holder's lease, or a new record if the events lack its grant."""
+        lease = self.open.get((key, holder))
+        if lease is None or (token and token != lease.token):
+            lease = self.open[key, holder] = PastLease(holder, key, at_ms, token)
+        return lease
+
+    def _grant(self, event: Event, holder: str) -> PastLease:
+        lease = PastLease(holder, event.key or "", event.at_ms, event.token, event.at_ms, slots=event.slots)
+        queued_ms = self._queued.pop(holder, event.at_ms)  # earlier releases do not record the wait with the grant
+        lease.waited_ms = event.at_ms - queued_ms if event.waited_ms is None else event.waited_ms
+        lease.sizes.append((event.at_ms, event.permits or 1))
+        if event.pod:
+            lease.pods.append(event.pod)
+        if self._window_ms is not None:
+            lease.end, lease.ended_ms, lease.waited_ms = "started", event.at_ms + self._window_ms, event.waited_ms or 0
+        self.open[lease.key, holder] = lease
+        return lease
+
+    def _change(self, event: Event, holder: str) -> PastLease:
+        lease = self._find(event.key or "", holder, event.token, event.at_ms)
+        if event.type == "resized":
+            lease.sizes.append((event.at_ms, event.permits or 1))
+        elif event.type != "joined":
+            lease.stop = lease.stop or event
+        elif event.detail and event.detail not in lease.pods:
+            lease.pods.append(event.detail)
+        return lease
+
+    def _end(self, event: Event, holder: str) -> PastLease:
+        if self._window_ms is not None and event.type == "lapsed":  # it lists each request under a name of its own
+            holder = holder.rpartition("#")[0] or holder
+        lease = self._find(event.key or "", holder, event.token, ended_at(event))
+        del self.open[lease.key, holder]
+        lease.end, lease.ended_ms = event.type, ended_at(event)
+        lease.detail = "" if event.type in {"expired", "lapsed", "completed"} else event.detail or ""
+        return lease
+
+    def _end_all(self, event: Event) -> list[PastLease]:
+        """End the leases of a key or of the whole object. Only a reset is final: a successor may take them over."""
+        if event.type == "deleted":
+            self._queued.clear()
+        ended = []
+        for name, lease in list(self.open.items()):
+            if event.key not in {None, lease.key}:
+                continue
+            if lease.ended_ms is None:
+                lease.end, lease.ended_ms, lease.detail = event.type, event.at_ms, event.detail or ""
+                ended.append(lease)
+            if event.type == "reset":
+                del self.open[name]
+        return ended
