@@ -23,7 +23,21 @@ if TYPE_CHECKING:
     from konductor_core.settings.config import Settings
 
 READING: Final = frozenset(
-    {"get", "list", "status", "watch", "wait", "holders", "check", "events", "explain", "top", "doctor", "ui"}
+    {
+        "get",
+        "list",
+        "status",
+        "watch",
+        "wait",
+        "holders",
+        "check",
+        "events",
+        "history",
+        "explain",
+        "top",
+        "doctor",
+        "ui",
+    }
 )
 """Commands that change nothing. All others name the cluster that they change."""
 

@@ -82,7 +82,9 @@ class KonductorError(Exception):
     """
 
     exit_code: ClassVar[int] = 1
+    """The code with which koncli exits."""
     code: ClassVar[str] = "error"
+    """The name of the error, for programs."""
 
     def __init__(self, message: str, *, hint: str | None = None) -> None:
         super().__init__(message)
@@ -119,13 +121,11 @@ class Denied(KonductorError):  # noqa: N818
 
 
 class WouldBlock(Denied):
-    """An attempt without waiting found no free permits, or waiters ahead of it.
-
-    For a window or a pause with an end, `retry_after` is the time in seconds before which no attempt can succeed.
-    """
+    """An attempt without waiting found no free permits, or waiters ahead of it."""
 
     code = "would-block"
     retry_after: float | None = None
+    """For a window or a pause with an end, the time in seconds before which no attempt can succeed."""
     retry_hint = ""
     """The part of the hint that says when to try again, if that is known."""
 

@@ -20,6 +20,7 @@ SYNONYMS: Final = {
     "show": ("status", "get"),
     "signal": ("arrive", "done"),
     "unlock": ("release",),
+    "unpause": ("resume",),
 }
 """A word of other tools or kinds → the commands that may be meant instead."""
 
@@ -167,8 +168,9 @@ def _no_such_command(name: str, known: list[str], path: str) -> str:
             f"{path} has no command {shown!r}; kubectl -n konductor-system get pods shows the controller, "
             "and koncli doctor checks Redis"
         )
-    if name in {"pause", "resume"} and "semaphore" in known:
-        return f"{path} has no command {shown!r}; begin with the kind, like {path} semaphore {name} NAME"
+    if name in {"pause", "resume", "unpause"} and "semaphore" in known:
+        (verb,) = SYNONYMS.get(name, (name,))
+        return f"{path} has no command {shown!r}; begin with the kind, like {path} semaphore {verb} NAME"
     close = [word for word in SYNONYMS.get(name, ()) if word in known] or get_close_matches(name, known, n=1)
     advice = f"did you mean {close[0]!r}?" if close else f"choose one of {', '.join(known)}"
     return f"{path} has no command {shown!r}; {advice}"

@@ -28,6 +28,8 @@ SUMMARIES: Final[dict[Verdict, str]] = {
     "warn": "Konductor works with this Redis; see the warnings",
     "fail": "Konductor does not work correctly with this Redis",
 }
+OF_ADMINISTRATORS: Final = frozenset({"memory", "persistence", "replicas", "controller"})
+"""The checks that an installation does not permit to the users of its namespaces."""
 
 
 def _checks() -> dict[str, Callable[[Probe], Finding]]:
@@ -55,7 +57,8 @@ def doctor(app: App) -> None:
 
     Each check has a verdict: ok, warn (works, but less safe or slower), fail, or unknown (not permitted to this user).
     The checks write only a key of their own, and remove it. In a cluster's namespace that has no connection yet, they
-    examine the installation, and say what the namespace lacks.
+    examine the installation, and say what the namespace lacks. An installation hides memory, persistence, replicas and
+    controller from its namespaces, so there the overall verdict is that of the other checks.
 
     Exit codes: 0 no check fails, 5 Redis cannot be reached or refuses this user, 6 a check fails.
     """
@@ -68,15 +71,24 @@ def doctor(app: App) -> None:
             found = {"install": installation(deployments), "namespace": namespace(app.settings.namespace), **found}
         if not reached and (report := app.cluster.refusal()):  # such a controller makes no Secret
             found["owner"] = refused(report)
-    verdict = worst(found.values())
+    verdict, summary = _conclusion(found)
     checks = found | {"scripts": found["functions"]}  # its former name, for programs that look for it
     app.out.show(
         lambda: {"verdict": verdict, "checks": [_document(name, finding) for name, finding in checks.items()]},
-        lambda: _text(app, found, verdict),
+        lambda: _text(app, found, verdict, summary),
         [verdict],
     )
     if verdict == "fail":
         sys.exit(FAILED if reached else UNREACHABLE)
+
+
+def _conclusion(found: dict[str, Finding]) -> tuple[Verdict, str]:
+    """Return the overall verdict and its sentence. What an installation hides on purpose does not count."""
+    verdict = worst(found.values())
+    unknown = {name for name, finding in found.items() if finding.verdict == "unknown"}
+    if verdict == "unknown" and "owner" in found and unknown <= OF_ADMINISTRATORS:
+        return "ok", "Konductor works in this namespace"
+    return verdict, SUMMARIES[verdict]
 
 
 def _examine(app: App, namespace: str | None = None) -> tuple[dict[str, Finding], bool]:
@@ -110,7 +122,7 @@ def _document(name: str, finding: Finding) -> dict[str, str]:
     return document | ({"remedy": finding.remedy} if finding.remedy else {})
 
 
-def _text(app: App, found: dict[str, Finding], verdict: Verdict) -> str:
+def _text(app: App, found: dict[str, Finding], verdict: Verdict, summary: str) -> str:
     """Return a line for each check with its remedy below, and the overall verdict."""
     lines = []
     for name, finding in found.items():
@@ -121,5 +133,5 @@ def _text(app: App, found: dict[str, Finding], verdict: Verdict) -> str:
         if finding.remedy:
             lines.append(f"{'':22}→ {finding.remedy}")
     skipped = sum(finding is NOT_REACHED for finding in found.values())
-    summary = SUMMARIES[verdict] + (f"; {skipped} checks were skipped" if skipped else "")
+    summary += f"; {skipped} checks were skipped" if skipped else ""
     return "\n".join([*lines, f"{app.out.paint(verdict, COLORS[verdict])}: {summary}"])

@@ -18,7 +18,7 @@ from konductor_core.values.amounts import leased_object, named
 from konductor_core.values.clock import boot_id
 from konductor_core.values.durations import about, to_ms, to_text
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import JOB_STAMP, JobStamp
+from konductor_core.values.members import JOB_STAMP, RESTARTS_ALWAYS, JobStamp
 from konductor_core.values.process import arrival_id, arrival_name, owner
 from konductor_sidecar import hand_over, holds
 from konductor_sidecar.volume import HELD, Volume, as_grant, boot_ms, file_name, root
@@ -168,7 +168,9 @@ def acquire_all(
             host.driver.run(guests.await_access(k.namespace, host.namespace), notify=progress)
         try:
             stamp = JobStamp.parse(os.environ.get(JOB_STAMP))
-            host = host.as_pod(job=stamp if stamp.uid else JobStamp(owner(os.environ).uid))
+            host = host.as_pod(
+                job=stamp.for_annotations(owner(os.environ).uid, is_final=RESTARTS_ALWAYS not in os.environ)
+            )
 
             def ask(client: Konductor, name: str) -> Sequence[Lease]:
                 terms = amounts, ttl, deadline.left, priority

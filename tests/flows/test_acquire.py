@@ -232,7 +232,7 @@ def test_a_missing_object_is_logged_once_as_a_warning_after_seconds() -> None:
         stage.answer(None, after=stage.at(Block).seconds)
         queued(stage, code="absent")
     assert len(stage.warned) == 1
-    assert "semaphore/x does not exist in namespace ns, waiting for it; create it: koncli" in stage.warned[0]
+    assert "semaphore/x does not exist in namespace ns, waiting for it; if its name and kind" in stage.warned[0]
 
 
 def test_a_waiter_reports_a_deletion_and_waits_for_the_next_object() -> None:

@@ -178,3 +178,19 @@ def test_it_removes_what_says_that_the_pod_has_started_in_a_former_sandbox(pod):
         (pod.volume / name).touch()
     assert pod.run("acquire", "semaphore/load").code == 0
     assert not {"ready", "started"} & {each.name for each in pod.volume.iterdir()}
+
+
+@pytest.mark.parametrize(
+    "target, holders, state",
+    [
+        ("mutex/x", "a", "it is held by a, "),
+        ("semaphore/x", "ba", "in use (held by a, b), "),
+        ("semaphore/x", "abcd", "in use, "),
+    ],
+)
+def test_the_log_names_up_to_three_holders(pod: Pod, target: str, holders: str, state: str) -> None:
+    pod.k.mutex("x").define()
+    pod.k.semaphore("x").define(len(holders))
+    for holder in holders:
+        pod.k.acquire_all({target: 1}, holder=holder)
+    assert state in pod.start("acquire", target, "--timeout", "1m").said("position 1")

@@ -20,7 +20,7 @@ from konductor_core.errors import (
     NotHolder,
     Unavailable,
 )
-from konductor_core.flows.acquisition.refusals import refusal
+from konductor_core.flows.acquisition.refusals import exceeded, refusal
 from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
 from konductor_core.flows.protocol.objects import absent
 from konductor_core.flows.protocol.records import to_record
@@ -113,12 +113,14 @@ class LeaseState:
     unanswered renewal may have given the lease, and `failure` the error of the last one.
 
     It is renewed and released for one `member`, or with None for all; `sharing` is that of its request. One that
-    `may_be_replaced` is of a mutex with `onConflict: Replace`.
+    `may_be_replaced` is of a mutex with `onConflict: Replace`. One that `is_limited` may have a `maxHold`; if it
+    `ends_with_pod`, the controller then deletes its pod.
     """
 
     __slots__ = (
         *("confirmation", "deadline", "holder", "is_start", "keys", "permits", "process", "reason", "token"),
         *("failure", "is_claim", "may_be_replaced", "member", "pending_until", "sharing", "slots", "ttl_ms"),
+        *("ends_with_pod", "is_limited"),
     )
 
     def __init__(self, keys: ObjectKeys, holder: str, permits: int, token: int, left_ms: int, *, since: float) -> None:
@@ -138,7 +140,7 @@ class LeaseState:
         self.confirmation: Any = None
         self.member: str | None = None
         self.sharing: Sharing | None = None
-        self.may_be_replaced = False
+        self.may_be_replaced = self.is_limited = self.ends_with_pod = False
         self.slots: tuple[str, ...] = ()
 
     def take_confirmation(self) -> Any:  # noqa: ANN401 - the driver's
@@ -234,6 +236,7 @@ def _leases(request: AcquireRequest, answer: Answer) -> list[LeaseState]:
         more = to_record(answer.reply, end)
         for at, lease in enumerate(leases):
             lease.may_be_replaced = "replaceable" in more and lease.keys.kind is Kind.MUTEX
+            lease.is_limited = "limited" in more
             if "slots" in more:
                 lease.slots = tuple(more["slots"][at].split())
     return leases
@@ -305,7 +308,7 @@ def _queue(request: AcquireRequest, mode: str, reply: Reply, deadline: WaitDeadl
     if mode == "try":
         raise refusal(request, reply)
     if reply.code == Code.PROBING:
-        if reply.predecessor:
+        if reply.predecessor or reply.overdue:
             yield from deadline.report(reply.usage)
         now = yield Clock()
         yield Sleep(min(reply.next_change_ms / 1000, deadline.left(now)))
@@ -349,7 +352,8 @@ def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flo
             reraise_interruption(error)
             return NO_MESSAGE
         if word == "arm":
-            reply = reply._replace(position=1)
+            if reply.position > 1:  # a waiter ahead may have replaced the holder
+                reply = reply._replace(position=1, held_by="")
             yield from deadline.report(reply.describe())
 
 
@@ -365,9 +369,12 @@ def _renewal(
     seconds: float = math.inf,
     *,
     member: str | None,
+    ends_with_pod: bool = False,
 ) -> Call:
-    args = (holder, "" if token is None else token, -1 if ttl_ms is None else ttl_ms)
-    return Call(RENEW, keys.meta, (*args, member) if member else args, CONFIGURED, seconds)
+    args: tuple[str | int, ...] = (holder, "" if token is None else token, -1 if ttl_ms is None else ttl_ms)
+    if member:
+        args += (member, 1) if ends_with_pod else (member,)
+    return Call(RENEW, keys.meta, args, CONFIGURED, seconds)
 
 
 def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
@@ -379,16 +386,22 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
     sent: object = None,
     *,
     member: str | None = None,
+    ends_with_pod: bool = False,
 ) -> Flow[LeaseState]:
     """Renew the lease for one member, or for all. A TTL of None keeps the one it had.
 
     With `sent`, the call was sent before.
     Raises `LeaseLost` if the holder does not hold it, `NotFound`, `Unavailable` (at the latest after `seconds`).
     """
-    answer = yield Receive(sent, seconds) if sent else _renewal(keys, holder, token, ttl_ms, seconds, member=member)
+    if sent:
+        answer = yield Receive(sent, seconds)
+    else:
+        answer = yield _renewal(keys, holder, token, ttl_ms, seconds, member=member, ends_with_pod=ends_with_pod)
     code, _, current, left, permits, *slots = answer.reply
     if code == Code.ABSENT:
         raise absent(keys)
+    if code == Code.REFUSED:
+        raise exceeded(keys.id, holder, int(left))
     if code != Code.RENEWED:
         raise LeaseLost(f"{keys.id} is not held by {holder}: it never was, has ended or was given to another")
     lease = LeaseState(keys, holder, permits, int(current), left, since=answer.sent)
@@ -402,12 +415,15 @@ class Released(StrEnum):
     """The state in which a release found the lease."""
 
     RELEASED = "released"
+    """The call has ended the lease."""
     COUNTED = "counted"
     """The semaphore has a window: nothing is held, and starts stay counted."""
     LEFT = "left"
     """The caller has left the lease, and another client or pod keeps it under the same holder."""
     EXPIRED = "expired"
+    """The lease had expired before the call."""
     NOT_HELD = "not-held"
+    """The holder had no such lease."""
 
     @property
     def was_lost(self) -> bool:

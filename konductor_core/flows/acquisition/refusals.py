@@ -26,7 +26,7 @@ from konductor_core.values.members import MEMBERS_LIMIT
 if TYPE_CHECKING:
     from konductor_core.flows.acquisition.requests import AcquireRequest, Reply
 
-__all__ = ["refusal", "superseded"]
+__all__ = ["exceeded", "refusal", "superseded"]
 
 
 def refusal(request: AcquireRequest, reply: Reply) -> KonductorError:
@@ -57,7 +57,7 @@ def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
         host = request.objects[0].namespace
         return not_shared(host, guest_of(request.holder, host))
     if reply.code == Code.SUPERSEDED:
-        return superseded(name, request.holder, reply.winner)
+        return _lost_conflict(request, reply)
     if reply.code == Code.CANCELLED:
         return Denied(f"the request for {name} was cancelled")
     if reply.paused:
@@ -66,10 +66,21 @@ def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
     if reply.retry_after_ms >= 0:
         error.retry_after = reply.retry_after_ms / 1000
         error.retry_hint = f"try again in {durations.about(reply.retry_after_ms)}"
-    elif reply.pause:
-        error.retry_hint = f"try again after koncli {name.replace('/', ' resume ', 1)}"
+    elif reply.pause or (reply.slot_pauses and reply.in_use < reply.permits):
+        error.retry_hint = f"try again after {_resume_command(request, reply)}"
     error.hint = ", or ".join(filter(None, (error.retry_hint, "wait with a timeout above 0")))
     return error
+
+
+def _resume_command(request: AcquireRequest, reply: Reply) -> str:
+    """Return the command that ends the pause in a reply: that of the object or key, of all keys, or of a slot."""
+    import shlex
+
+    paused = request.named(reply.object)
+    if reply.inherits_pause:
+        paused = paused.parent
+    slot = () if reply.pause else ("--slot", reply.slot_pauses[0].slot)
+    return shlex.join(["koncli", paused.kind.key, "resume", paused.id.partition("/")[2], *slot, "-n", paused.namespace])
 
 
 def _fixed(request: AcquireRequest, name: str) -> Denied:
@@ -102,6 +113,20 @@ def superseded(what: str, holder: str, winner: str) -> Superseded:
     )
 
 
+def _lost_conflict(request: AcquireRequest, reply: Reply) -> Superseded:
+    """Return the error for a superseded request. If its work stays superseded, the hint names the way back."""
+    import shlex
+
+    error, mutex = superseded(reply.object, request.holder, reply.winner), request.named(reply.object)
+    if request.job.uid:
+        reset = shlex.join(["koncli", "mutex", "reset", mutex.id.partition("/")[2], "-n", mutex.namespace])
+        error.hint = (
+            f"{error.hint}; to roll back to this work, create it anew as another run; to keep the run's name, "
+            f"wait until the mutex is free, then reset the run's barriers and run {reset}"
+        )
+    return error
+
+
 def _of_members(request: AcquireRequest, reply: Reply) -> KonductorError:
     """Return the error for a request that cannot join the other members of its holder."""
     name, holder = reply.object, request.holder
@@ -125,4 +150,12 @@ def _of_members(request: AcquireRequest, reply: Reply) -> KonductorError:
     return LeaseLost(
         f"{name} was lost by the hold {holder}: its lease has expired or was released, or the object was reset",
         hint=f"start the hold again with {rerun}",
+    )
+
+
+def exceeded(what: str, holder: str, limit_ms: int) -> LeaseLost:
+    """Return the error for work that has ended after its lease became overdue."""
+    return LeaseLost(
+        f"{holder} has held {what} for longer than its maxHold of {durations.to_text(limit_ms)}, and was asked to stop",
+        hint="find out why the work takes so long, or raise the object's maxHold (--max-hold)",
     )

@@ -17,6 +17,7 @@ from konductor_core.values.members import JobStamp, PodRole, Sharing, member_nam
 from konductor_core.values.process import Owner, new_request_id
 
 if TYPE_CHECKING:
+    from konductor_core.models.pauses import SlotPause
     from konductor_core.storage.keys import ObjectKeys
 
 __all__ = ["AcquireRequest", "Reply"]
@@ -48,6 +49,7 @@ class AcquireRequest:
         "head",
         "holder",
         "is_waiting",
+        "job",
         "key",
         "member",
         "objects",
@@ -76,7 +78,7 @@ class AcquireRequest:
     ) -> None:
         self.objects = objects
         self.permits = permits
-        self.holder = holder
+        self.holder, self.job = holder, job
         self.claims = self.is_waiting = False
         self.member = member_name(owner, client)
         self.request = request or new_request_id()
@@ -96,6 +98,8 @@ class AcquireRequest:
             self._tail += ("client", client)
         if job.uid and any(each.kind is Kind.MUTEX for each in objects):
             self._tail += ("work", job.uid) if job.time_ms is None else ("work", job.uid, "time", job.time_ms)
+            if job.is_final:
+                self._tail += ("final", 1)
         if is_hold:
             self._tail += ("hold", job.rerun_ms, *to_words(role.options))
 
@@ -161,6 +165,10 @@ class Reply(NamedTuple):
     """The holder that has superseded the request."""
     pause: str = ""
     """The pause of the object, as it is stored."""
+    inherits_pause: int = 0
+    """1 if the object is a key, and that pause is of all keys."""
+    paused_slots: str = ""
+    """The pauses of its slots, as they are stored."""
     must_ask: int = 0
     """1 if the request is not plain: after a grant it is sent again, and a renewal does not confirm it."""
     clients: str = ""
@@ -169,8 +177,12 @@ class Reply(NamedTuple):
     """Of the code `lost`: the holder that has had the object since the request's hold."""
     predecessor: str = ""
     """Of the code `probing`: the pod that still does the same work in the request's hold."""
+    overdue: int = 0
+    """1 if the request's holder still has a lease that has exceeded `maxHold`."""
     own_hold: str = ""
     """The holder of a hold that has the object, if the request comes from one of its pods under another name."""
+    held_by: str = ""
+    """Of a pod's queued request: the holders with commas between them, unless there are more than three."""
     sent: float = 0.0
     """The moment of the boot clock just before the request was sent."""
 
@@ -183,7 +195,10 @@ class Reply(NamedTuple):
         """Return the progress of a queued request."""
         if self.paused:
             return f"{self.object} is {self.paused}, position {self.position} in the queue"
-        return f"position {self.position} in the queue, {self.usage}"
+        holders = f" (held by {self.held_by})" if self.held_by and not self.own_hold else ""
+        if holders and self.object.partition("/")[0] in {Kind.MUTEX.key, Kind.LEASE.key}:
+            holders = f" by {self.held_by}"
+        return f"position {self.position} in the queue, {self.usage}{holders}"
 
     @property
     def paused(self) -> str:
@@ -196,10 +211,22 @@ class Reply(NamedTuple):
         return "paused (0 permits)" if self.permits == 0 else ""
 
     @property
+    def slot_pauses(self) -> tuple[SlotPause, ...]:
+        """The pauses of the object's slots."""
+        if self.paused_slots:
+            from konductor_core.models.pauses import SlotPause  # slow to import
+
+            with suppress(ValueError):
+                return SlotPause.parse_lines(self.paused_slots)
+        return ()
+
+    @property
     def usage(self) -> str:
         """The usage of the object, in the words of its kind."""
         if self.predecessor:
             return f"pod {self.predecessor}, an earlier attempt in the same hold, has not ended yet"
+        if self.overdue:
+            return "an earlier lease of this holder has exceeded maxHold, and has not ended yet"
         if self.own_hold:
             return (
                 f"this pod's own hold {self.own_hold} has it, and keeps it until this pod has ended: "
@@ -210,7 +237,12 @@ class Reply(NamedTuple):
             return "it is running" if self.in_use else "it is not running"
         if kind == Kind.SEMAPHORE.key:
             share = f", {self.share}/{self.cap} by this namespace" if self.cap else ""
-            return f"{self.in_use}/{self.permits} permits in use{share}"
+            usage = f"{self.in_use}/{self.permits} permits in use{share}"
+            if pauses := self.slot_pauses:
+                from konductor_core.models.pauses import describe_slots
+
+                usage += f", {describe_slots(pauses, int(self.now_ms))}"
+            return usage
         if kind == Kind.RWMUTEX.key and self.in_use:
             return "1 writing" if self.in_use == self.permits else f"{self.in_use} reading"
         return "it is held" if self.in_use else "it is free"

@@ -18,7 +18,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_name, unescaped
-from konductor_core.values.process import new_request_id
+from konductor_core.values.process import new_request_id, split_place
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -50,11 +50,14 @@ _CREATE: Final = {"barrier": " --expected N", "semaphore": " --permits N", "gate
 
 
 class Defined(NamedTuple):
-    """The result of defining an object: the action, its epoch and its owner."""
+    """The result of defining an object."""
 
     action: Literal["created", "updated", "unchanged"]
+    """What the call has done."""
     epoch: str
+    """The ID of the object's present life; a reset or a new creation changes it."""
     owner: str
+    """Who manages the definition."""
 
 
 def absent(keys: ObjectKeys) -> NotFound:
@@ -64,9 +67,10 @@ def absent(keys: ObjectKeys) -> NotFound:
             f"{keys.id} does not exist in namespace {keys.namespace}",
             hint="its first use creates it, and it is forgotten after its last",
         )
-    hint = f"create it: koncli {keys.kind.key} create {keys.name}{_CREATE.get(keys.kind.key, '')}"
+    create = f"koncli {keys.kind.key} create {keys.name}{_CREATE.get(keys.kind.key, '')}"
+    hint = f"if its name and kind are right, create it: {create}"
     if keys.name == keys.kind.key:
-        hint = f"if you wrote {keys.name}/NAME as its name, leave out the kind; else {hint}"
+        hint = f"if you wrote {keys.name}/NAME as its name, leave out the kind; else create it: {create}"
     return NotFound(f"{keys.id} does not exist in namespace {keys.namespace}", hint=hint)
 
 
@@ -158,13 +162,17 @@ def list_objects(namespace: str, kind: Kind | None) -> Flow[list[tuple[Kind, str
 
 
 @reads
-def events(keys: ObjectKeys, limit: int, since_id: str | None) -> Flow[list[Event]]:
-    """Return the newest `limit` events, or the first `limit` after `since_id`, the oldest first."""
+def events(keys: ObjectKeys, limit: int, since_id: str | None, *, of_keys: bool = False) -> Flow[list[Event]]:
+    """Return the newest `limit` events, or the first `limit` after `since_id`, the oldest first.
+
+    With `of_keys`, they are those that a keyed object keeps about the leases of all its keys.
+    """
+    stream = keys.history if of_keys else keys.events
     if since_id is None:
-        rows = yield Command(("XREVRANGE", keys.events, "+", "-", "COUNT", limit))
+        rows = yield Command(("XREVRANGE", stream, "+", "-", "COUNT", limit))
         rows = rows[::-1]
     else:
-        rows = yield Command(("XRANGE", keys.events, f"({since_id}", "+", "COUNT", limit))
+        rows = yield Command(("XRANGE", stream, f"({since_id}", "+", "COUNT", limit))
     return [_event(row[0], row[1] if isinstance(row[1], dict) else to_record(row[1])) for row in rows]
 
 
@@ -180,4 +188,7 @@ def _event(entry: str, fields: dict[str, str]) -> Event:
         key=unescaped(fields["key"]) if fields.get("key") else None,
         detail=fields.get("detail") or None,
         slots=tuple(fields.get("slots", "").split()),
+        pod=split_place(fields.get("pod", ""))[0] or None,
+        waited_ms=int(fields["waited"]) if fields.get("waited") else None,
+        limit=int(fields["limit"]) if fields.get("limit") else None,
     )
