@@ -36,6 +36,7 @@ def _condition(value: str, _what: str) -> Any:  # noqa: ANN401 - a Condition, wh
     "create",
     example=(
         "koncli gate create ready-to-load --condition job/migrate --condition semaphore/slots:2 --timeout 1h\n"
+        "koncli gate create db --condition statefulset/db --condition certificate.cert-manager.io/db\n"
         "koncli gate create release"
     ),
 )
@@ -47,8 +48,10 @@ def _condition(value: str, _what: str) -> Any:  # noqa: ANN401 - a Condition, wh
     multiple=True,
     metavar="TYPE/NAME[/KEY][=STATE][:VALUE]",
     help=(
-        "State that an object must reach; may be repeated. TYPE is job, pod, deployment or a kind of Konductor. Each "
-        "type has a default state. VALUE is a minimum. Write NAMESPACE/TYPE/NAME for an object of another namespace."
+        "State that an object must reach; may be repeated. TYPE is job, pod, deployment, statefulset, daemonset, "
+        "service or a kind of Konductor. Each type has a default state. Any other kind is KIND[.VERSION].GROUP, and "
+        "its STATE a status condition, by default Ready. "
+        "VALUE is a minimum. Write NAMESPACE/TYPE/NAME for an object of another namespace."
     ),
 )
 @timeout_option("Fail if it is not open this long after its creation or reset.")

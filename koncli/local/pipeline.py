@@ -53,6 +53,7 @@ class LocalCluster:
         self._report = report
         self._hosts = hosts
         self.namespaces = documents.namespaces
+        self.services = documents.services
         prefix = documents.namespaces.prefix
         self._events = events
         self._run = run_pod

@@ -6,7 +6,7 @@ no longer be met fails the gate.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.gates.facts import Fact
@@ -15,7 +15,7 @@ from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.legacy import ABSENT
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from konductor_core.models import Condition, GateSpec, GateStatus, GateVerdict
 
@@ -42,6 +42,8 @@ class Verdict:
     met: int = 0
     reason: str = ""
     checks: tuple[Check, ...] = field(default=())
+    is_superseded: bool = False
+    """True if the gate fails or cannot open, only because of superseded work."""
 
     @property
     def total(self) -> int:
@@ -59,24 +61,30 @@ def references(spec: GateSpec, namespace: str) -> tuple[ObjectRef, ...]:
     return tuple(dict.fromkeys(reference_of(condition, namespace) for condition in spec.conditions))
 
 
-def judge(spec: GateSpec, namespace: str, facts: Mapping[ObjectRef, Fact]) -> Verdict:
+def judge(spec: GateSpec, namespace: str, facts: Mapping[ObjectRef, Fact], before: Sequence[Check] = ()) -> Verdict:
     """Return the verdict on a gate in `namespace`. An object without a fact counts as missing.
 
-    A gate without conditions waits until it is opened manually.
+    A gate without conditions waits until it is opened manually. Work that the checks `before` show as superseded stays
+    so after its deletion.
     """
     checks: list[Check] = []
     failed: list[str] = []
     missing: list[str] = []
+    superseded = {check.ref for check in before if check.is_superseded}
+    needs_action = False
     for condition in spec.conditions:
         reference = reference_of(condition, namespace)
         check, hopeless = _check(condition, reference, facts.get(reference), namespace)
-        checks.append(check)
+        is_superseded = facts[reference].is_superseded if reference in facts else reference in superseded
+        checks.append(replace(check, is_superseded=is_superseded and not check.met))
+        needs_action |= hopeless and not is_superseded
         if not check.met:
             (failed if hopeless else missing).append(f"{reference.relative_to(namespace)}: {check.message}")
     met = len(checks) - len(failed) - len(missing)
+    is_superseded = not needs_action and any(check.is_superseded for check in checks)
     if failed:
-        return Verdict("Failed", met, _listed(failed), tuple(checks))
-    return Verdict("Waiting" if missing or not checks else "Open", met, _listed(missing), tuple(checks))
+        return Verdict("Failed", met, _listed(failed), tuple(checks), is_superseded)
+    return Verdict("Waiting" if missing or not checks else "Open", met, _listed(missing), tuple(checks), is_superseded)
 
 
 def is_news(status: GateStatus, verdict: Verdict) -> bool:
@@ -89,6 +97,7 @@ def _check(condition: Condition, reference: ObjectRef, fact: Fact | None, home: 
     """Return the state of a condition, and whether it can no longer be met."""
     met, hopeless, message = False, False, ABSENT
     if fact is not None:
+        fact = fact.about(condition.wanted)
         if condition.value is None:
             met, hopeless = condition.wanted in fact.states, condition.wanted in fact.never
         else:
@@ -97,6 +106,8 @@ def _check(condition: Condition, reference: ObjectRef, fact: Fact | None, home: 
         message = f"{fact.word}, {fact.detail}" if shows_all else fact.word
     kind, namespace, name, key = reference
     check = Check(kind, name, namespace, condition.wanted, condition.value, key=key or None, met=met, message=message)
+    if fact is not None and fact.remedy:
+        check = replace(check, message=f"{message}: {fact.remedy}", remedy=fact.remedy)
     return check, hopeless and not met
 
 

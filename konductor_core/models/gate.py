@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import json
 import re
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, Self
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, ClassVar, Final, Literal, Self
 
-from konductor_core.errors import InvalidInput, did_you_mean, either, quoted
+from konductor_core.errors import InvalidInput, did_you_mean, either, quoted, refuse_unknown
 from konductor_core.models.base import (
     Checked,
     Column,
     Model,
     Rule,
+    Shape,
     Spec,
     choice,
     count,
     duration,
     flag,
+    internal,
     items,
     mapping,
     moment,
@@ -26,19 +30,20 @@ from konductor_core.models.base import (
     parts,
     text,
 )
+from konductor_core.models.failures import superseded_flag
 from konductor_core.models.objects import Listener, Status
-from konductor_core.models.storing import json_list, restored, stored
+from konductor_core.models.storing import Codec, json_list, restored, stored
+from konductor_core.values import shapes
+from konductor_core.values.api_kinds import GROUP_PATTERN, QUALIFIED_PATTERN, VERSION_PATTERN, ApiKind
 from konductor_core.values.durations import UNATTENDED_AFTER
-from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.names import check_key, join_key, split_key
 from konductor_core.values.references import ends_with_time, log_typo
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
 
 __all__ = [
     "AMOUNTS",
     "STATES",
+    "WORKLOADS",
     "Check",
     "Condition",
     "GateOverride",
@@ -58,6 +63,9 @@ STATES: Final[Mapping[str, tuple[str, ...]]] = {
     "Job": ("Complete", "Failed", "Running"),
     "Pod": ("Ready", "Running", "Succeeded", "Failed"),
     "Deployment": ("Available",),
+    "StatefulSet": ("Ready",),
+    "DaemonSet": ("Ready",),
+    "Service": ("Ready",),
     "Barrier": ("Open", "Waiting", "Failed"),
     "Semaphore": ("Ready", "Full", "Paused"),
     "Lease": ("Held", "Available"),
@@ -67,7 +75,10 @@ STATES: Final[Mapping[str, tuple[str, ...]]] = {
     "WaitGroup": ("Done", "Waiting", "Idle"),
     "Gate": ("Open", "Closed", "Waiting", "Failed"),
 }
-"""Kinds that a condition can name, with their states. The first state is the default."""
+"""Kinds with states of their own, of which the first is the default. All others are *further kinds*."""
+
+WORKLOADS: Final = frozenset({"Job", "Pod", "Deployment", "StatefulSet", "DaemonSet"})
+"""Kinds whose names also stand for their pods."""
 
 OTHER_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "Job": {"Active": "Running"},
@@ -81,10 +92,61 @@ OTHER_NAMES: Final[Mapping[str, Mapping[str, str]]] = {
 AMOUNTS: Final[Mapping[str, str]] = {
     "Job": "completions",
     "Deployment": "available replicas",
+    "StatefulSet": "ready replicas",
+    "DaemonSet": "available pods",
+    "Service": "ready endpoints",
     "Barrier": "arrivals",
     "Semaphore": "free permits",
 }
 """Kinds whose conditions can require an amount, and the count it refers to; only with the first state."""
+
+_SPELLINGS: Final[Mapping[str, tuple[str, ...]]] = {
+    "Job": ("batch", "jobs"),
+    "Pod": ("", "pods", "po"),
+    "Deployment": ("apps", "deployments", "deploy"),
+    "StatefulSet": ("apps", "statefulsets", "sts"),
+    "DaemonSet": ("apps", "daemonsets", "ds"),
+    "Service": ("", "services", "svc"),
+    **{str(kind): (GROUP, kind.plural) for kind in Kind},
+}
+"""The API group of each kind in `STATES`, and the other names that kubectl has for it."""
+
+
+def _type_of(spelled: str) -> str:
+    """Return the type for a kind as kubectl spells it: `StatefulSet` for `sts.apps`. A further kind stays as it is."""
+    kind = ApiKind.parse(spelled)
+    for name, (group, *aliases) in _SPELLINGS.items():
+        if kind.name.lower() in {name.lower(), *aliases} and (kind.group == group or not kind.api_version):
+            return name
+    return str(kind)
+
+
+def _with_type(document: Mapping[str, Any], where: str) -> dict[str, Any]:
+    """Return a manifest's condition with `type` and `state` in place of `apiVersion`, `kind` and `condition`."""
+    names = ("apiVersion", "kind", "condition")
+    api_version, kind, condition = (shapes.text(document, name, f"{where}.") for name in names)
+    rest = {name: value for name, value in document.items() if name not in names and value is not None}
+    if not (api_version or kind or condition):
+        return rest
+    if not kind or "type" in rest or "state" in rest:
+        raise InvalidInput(f"{where} is incomplete or mixes two forms: {_FORMS}")
+    if api_version:
+        if "." in kind or not re.fullmatch(f"({GROUP_PATTERN}/)?{VERSION_PATTERN}", api_version):
+            raise InvalidInput(
+                f"{where} has the apiVersion {quoted(api_version)} and the kind {quoted(kind)}: "
+                "write them as the object's manifest does, like cert-manager.io/v1 and Certificate"
+            )
+        group, _, version = api_version.rpartition("/")
+        kind = str(ApiKind(kind, version, group))
+    kind = _type_of(kind)
+    if kind not in STATES and "." not in kind:
+        raise InvalidInput(f"{where}.apiVersion is missing: give it that of {quoted(kind)}, like cert-manager.io/v1")
+    states = {state.lower(): state for state in STATES.get(kind, ())}
+    return {**rest, "type": kind, "state": states.get(condition.lower(), condition) or None}
+
+
+_FORMS: Final = "write a type and optionally a state, or an apiVersion, a kind and optionally a condition"
+_CONDITION_TYPE: Final = re.compile(r"\w[-\w./]{0,127}", re.ASCII)
 
 
 def _with_escaped_key(words: str) -> str:
@@ -107,6 +169,14 @@ _KEYED: Final = re.compile(rf"((?:[^/=:]+/)??(?:{'|'.join(Kind)})/[^/=:]+/)(.+)"
 _TEXT: Final = re.compile(r"([^=:]+)(?:=([^=:]*))?(?::([^=:]*))?")
 
 
+def _require_group(kind: object, what: str, remedy: str) -> None:
+    """Refuse a type that is unknown and has no group, and say how to name a further kind."""
+    if isinstance(kind, str) and kind not in STATES and "." not in kind:
+        guess = did_you_mean(kind, STATES)
+        known = f"did you mean {guess}?" if guess else f"use {either(list(STATES))}."
+        raise InvalidInput(f"{what} {quoted(kind)} is unknown: {known} For another kind, {remedy}")
+
+
 def _article(word: str) -> str:
     return f"an {word}" if word == "RWMutex" else f"a {word}"
 
@@ -119,7 +189,8 @@ def _names_of(kind: str, state: str) -> list[str]:
 def _state_rules() -> tuple[Rule, ...]:
     return tuple(
         Rule(
-            f"self.type != '{kind}' || !has(self.state) || self.state in {[*states, *OTHER_NAMES.get(kind, ())]}",
+            f"!has(self.type) || self.type != '{kind}' || !has(self.state) || "
+            f"self.state in {[*states, *OTHER_NAMES.get(kind, ())]}",
             f"the state of {_article(kind)} is {either(states)}",
         )
         for kind, states in STATES.items()
@@ -132,21 +203,41 @@ class Condition(Checked):
 
     A `namespace` of None is the gate's own, a `state` of None the first one in `STATES`. Without a `key`, a keyed gate
     means the same key of a keyed object that opens.
+
+    The `type` of a further kind has its group, as in `Certificate.v1.cert-manager.io`. Its `state` is the type of a
+    status condition, by default `Ready`.
     """
 
+    _alternatives: ClassVar[Mapping[str, Mapping[str, Shape]]] = {
+        "type": {
+            "apiVersion": Shape(form="string", description="The API group and version of the kind."),
+            "kind": Shape(form="string", description="Any namespaced kind, in place of a type."),
+        },
+        "state": {
+            "condition": Shape(
+                form="string", description="With a kind, the condition that must be true, by default Ready."
+            ),
+        },
+    }
+
     rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "has(self.type) ? !has(self.kind) && !has(self.apiVersion) && !has(self.condition) "
+            ": has(self.kind) && !has(self.state)",
+            _FORMS,
+        ),
         *_state_rules(),
         Rule(
-            f"!has(self.value) || self.type in {list(AMOUNTS)}",
+            f"!has(self.value) || !has(self.type) || self.type in {list(AMOUNTS)}",
             f"a value goes with {either(list(AMOUNTS))}: only they count something",
         ),
         Rule(
-            f"!has(self.key) || self.type in {[str(kind) for kind in Kind]}",
+            f"!has(self.key) || !has(self.type) || self.type in {[str(kind) for kind in Kind]}",
             "a key goes with Konductor's own kinds: only they have keys",
         ),
         *(
             Rule(
-                f"!has(self.value) || self.type != '{kind}' || !has(self.state) || "
+                f"!has(self.value) || !has(self.type) || self.type != '{kind}' || !has(self.state) || "
                 f"self.state in {_names_of(kind, STATES[kind][0])}",
                 f"the value of {_article(kind)} goes with the state {STATES[kind][0]}: it is the least of its {amount}",
             )
@@ -154,7 +245,11 @@ class Condition(Checked):
         ),
     )
 
-    type: str = field(metadata=choice("The kind of the object.", *STATES))
+    type: str = field(
+        metadata=Shape(
+            form="choice", description="The kind of the object.", choices=tuple(STATES), pattern=QUALIFIED_PATTERN
+        ).metadata()
+    )
     name: str = field(metadata=name_of("The name of the object."))
     namespace: str | None = field(
         default=None, metadata=namespace_of("The namespace of the object, by default the gate's own.")
@@ -167,7 +262,9 @@ class Condition(Checked):
     )
     value: int | None = field(
         default=None,
-        metadata=count("A minimum instead of the state: completions, replicas, arrivals or free permits.", minimum=1),
+        metadata=count(
+            "A minimum instead of the state: completions, replicas, endpoints, arrivals or free permits.", minimum=1
+        ),
     )
     key: str | None = field(
         default=None,
@@ -175,16 +272,37 @@ class Condition(Checked):
         metadata=text("The key of a keyed object, by default the gate's own if the object opens."),
     )
 
+    @classmethod
+    def from_dict(cls, document: object, *, where: str = "spec") -> Self:
+        """Build a condition from either of its forms in a manifest. Raises `InvalidInput`."""
+        if isinstance(document, Mapping):
+            refuse_unknown(document, [*(own.name for own in fields(cls)), "apiVersion", "kind", "condition"], where)
+            document = _with_type(document, where)
+            _require_group(document.get("type"), f"{where}.type", "write its apiVersion and kind instead")
+        return super(Condition, cls).from_dict(document, where=where)
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the condition as a manifest has it."""
+        document = Checked.to_dict(self)
+        if self.type in STATES:
+            return document
+        kind = ApiKind.parse(document.pop("type"))
+        if "state" in document:
+            document["condition"] = document.pop("state")
+        if kind.version:
+            return {"apiVersion": kind.api_version, "kind": kind.name, **document}
+        return {"kind": str(kind), **document}
+
     @property
     def wanted(self) -> str:
         """The required state, by its canonical name."""
         if self.state is None:
-            return STATES[self.type][0]
+            return STATES[self.type][0] if self.type in STATES else "Ready"
         return OTHER_NAMES.get(self.type, {}).get(self.state, self.state)
 
     @classmethod
     def parse(cls, words: str) -> Self:
-        """Parse a condition, `[NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE]`, with the type in any case.
+        """Parse a condition, `[NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE]`, with the type as kubectl spells it.
 
         Raises `InvalidInput`.
         """
@@ -201,9 +319,10 @@ class Condition(Checked):
         name, key = split_key(name, f"condition {quoted(words)}: name")
         if value is not None and not (value.isascii() and value.isdigit() and len(value) < 10):
             raise InvalidInput(f"condition {quoted(words)} has the value {quoted(value)}: write a whole number")
-        by_key = {each.lower(): each for each in STATES}
+        kind = _type_of(kind)
+        _require_group(kind, "type", "add its API group, as in certificate.cert-manager.io/NAME, or .v1 if it has none")
         return cls(
-            type=by_key.get(kind.lower(), kind),
+            type=kind,
             name=name,
             namespace=path[0] if start else None,
             state=state,
@@ -212,11 +331,15 @@ class Condition(Checked):
         )
 
     def _cross_check(self) -> None:
+        if self.type not in STATES:
+            object.__setattr__(self, "type", _type_of(self.type))
         if self.key is not None:
             check_key(self.key, f"condition {self}: key")
             if self.type not in set(Kind):
                 raise InvalidInput(f"condition {self} has a key, but {_article(self.type)} has none: leave it out")
-        states = STATES[self.type]
+        if self.type not in STATES:
+            self._check_further_kind()
+        states = STATES.get(self.type) or (self.wanted,)
         is_text = isinstance(self.state, str)
         if self.state is not None and not (is_text and self.wanted in states):
             guess = did_you_mean(self.state, states) if is_text else None
@@ -235,9 +358,24 @@ class Condition(Checked):
                 f"a value is the least of the {AMOUNTS[self.type]}"
             )
 
+    def _check_further_kind(self) -> None:
+        if ApiKind.parse(self.type).is_secret:
+            raise InvalidInput(
+                f"condition {self} names a Secret, which gates never read: name the object that makes it"
+            )
+        if self.state is not None and not (isinstance(self.state, str) and _CONDITION_TYPE.fullmatch(self.state)):
+            raise InvalidInput(
+                f"condition {self} wants {quoted(self.state)}: write the type of a status condition that must be true, "
+                "like Ready"
+            )
+
     def __str__(self) -> str:
         where = f"{self.namespace}/" if self.namespace else ""
         return f"{where}{self.type.lower()}/{join_key(self.name, self.key or '')}"
+
+
+def _read_conditions(stored_json: str) -> tuple[Condition, ...]:
+    return tuple(Condition.from_dict(item) if "kind" in item else Condition(**item) for item in json.loads(stored_json))
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,7 +389,7 @@ class GateSpec(Spec):
     conditions: tuple[Condition, ...] = field(
         default=(),
         metadata=parts("The conditions. The gate opens when all are met at the same time.", Condition, CONDITIONS_MAX)
-        | stored(codec=json_list(Condition)),
+        | stored(codec=Codec(json_list(Condition).encode, _read_conditions)),
     )
     timeout_ms: int | None = field(
         default=None,
@@ -277,6 +415,11 @@ class Check(Model):
     key: str | None = field(default=None, metadata=text("The key of a keyed object."), kw_only=True)
     met: bool = field(metadata=flag("True if the condition is met."), kw_only=True)
     message: str = field(metadata=text("The state of the object."), kw_only=True)
+    remedy: str = field(
+        default="", metadata=text("What to do if the object's kind cannot be read.", sparse=True), kw_only=True
+    )
+    is_superseded: bool = field(default=False, metadata=internal(), kw_only=True)
+    """True if superseded work keeps it from being met. Earlier releases refuse a stored check with more fields."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -321,6 +464,12 @@ class GateStatus(Status):
     )
     checks: tuple[Check, ...] = field(
         default=(), metadata=items("The state of each condition.", Check) | restored(codec=json_list(Check))
+    )
+    is_superseded: bool = field(default=False, metadata=superseded_flag())
+    superseded_checks: str = field(
+        default="",
+        metadata=text("The indexes of the checks that superseded work leaves unmet, separated by spaces.", sparse=True)
+        | restored(),
     )
     evaluated_ms: int | None = field(
         default=None, metadata=moment("The time of the last evaluation.", name="evaluatedAt")

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from konductor_core.errors import InvalidInput
 from konductor_core.gates.evaluate import forbidden, judge, may_look, references
-from konductor_core.gates.facts import FACTS, Fact, deployment_fact, fact_of, job_fact, pod_fact
+from konductor_core.gates.facts import FACTS, Fact, fact_of, job_fact
 from konductor_core.models import (
     BarrierSpec,
     BarrierStatus,
@@ -25,7 +25,7 @@ from konductor_core.models import (
     Status,
 )
 from konductor_core.models.gate import AMOUNTS, OTHER_NAMES, STATES
-from konductor_core.values.identity import ObjectRef
+from konductor_core.values.identity import Kind, ObjectRef
 
 HOME = "team"
 JOB = ObjectRef("Job", HOME, "migrate")
@@ -262,7 +262,7 @@ def test_an_object_of_ours_decides_a_condition(condition: str, status: Status, p
 
 
 def test_each_kind_of_kubernetes_object_has_a_fact() -> None:
-    assert {"Job": job_fact, "Pod": pod_fact, "Deployment": deployment_fact} == FACTS
+    assert set(FACTS) == set(STATES) - set(Kind)
 
 
 # ----------------------------------------------------------------------------------------------------- conditions

@@ -6,17 +6,21 @@ import asyncio
 import contextlib
 from typing import TYPE_CHECKING, Any, Final
 
-from koncli.local.control.bodies import deployment_body, job_body, pod_body
+from koncli.local.control.bodies import job_body, pod_body, replicas_body
 from koncli.local.control.objects import KEYS, RETRY_S
 from konductor_core.errors import InvalidInput, KonductorError, NotFound
 from konductor_core.flows.opening import gates
 from konductor_core.flows.reading import snapshots
 from konductor_core.gates.evaluate import is_news, judge, references
-from konductor_core.gates.facts import FACTS, Fact, fact_of
+from konductor_core.gates.facts import FACTS, NO_ENDPOINTS, Fact, endpoints_fact, fact_of, service_fact
 from konductor_core.models import GateStatus
+from konductor_core.models.gate import STATES
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.kube_objects import KubeObject
+from konductor_core.work.attempts import Attempt
+from konductor_core.work.superseded import workload_fact
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -25,6 +29,7 @@ if TYPE_CHECKING:
     from konductor_core import AsyncKonductor
     from konductor_core.models import Status
 
+_BY_HAND: Final = "open the gate with koncli gate open"
 _BATCH_S: Final = 0.05
 """Seconds between two evaluations of gates, so that simultaneous changes are evaluated together."""
 
@@ -75,22 +80,35 @@ class GateLoop:
         spec = await self._k.driver.run(gates.in_run(status))
         facts = {each: await self._fact(each) for each in references(spec, status.namespace)}
         known = {each: fact for each, fact in facts.items() if fact is not None}
-        verdict = judge(spec, status.namespace, known)
+        verdict = judge(spec, status.namespace, known, status.checks)
         if is_news(status, verdict):
             keys = ObjectKeys(status.namespace, Kind.GATE, status.name, status.key)
             await self._k.driver.run(gates.evaluate(keys, status.epoch, status.spec, verdict))
 
     async def _fact(self, reference: ObjectRef) -> Fact | None:
         """Return the state of an object that a condition names, None if it does not exist."""
-        if reference.kind not in FACTS:
-            try:
-                return fact_of(await self._read(reference))
-            except NotFound:
-                return None
-            except InvalidInput as error:  # the object is not keyed
-                return Fact(str(error))
+        if reference.kind not in STATES:
+            return Fact("a local run cannot judge its kind", remedy=_BY_HAND)
+        if reference.kind == "Service":
+            return _service_fact(self._cluster, reference)
+        if reference.kind in FACTS:
+            return await self._workload_fact(reference)
+        try:
+            return fact_of(await self._read(reference))
+        except NotFound:
+            return None
+        except InvalidInput as error:  # the object is not keyed
+            return Fact(str(error))
+
+    async def _workload_fact(self, reference: ObjectRef) -> Fact | None:
         body = _body(self._cluster, reference)
-        return None if body is None else FACTS[reference.kind](body)
+        if body is None:
+            return None
+        pods: list[Attempt] = []
+        for job in self._cluster.jobs:
+            if ObjectRef("Job", job.spec.pod.namespace, job.name) == reference:
+                pods += filter(None, (Attempt.read(pod_body(pod)) for pod in job.pods))
+        return await self._k.driver.run(workload_fact(reference.kind, body, pods))
 
     async def _read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status
         """Read a Konductor object, and evaluate again when time changes it. Raises `NotFound`."""
@@ -101,15 +119,33 @@ class GateLoop:
         return status
 
 
+def _service_fact(cluster: LocalCluster, reference: ObjectRef) -> Fact | None:
+    """Return the state of a Service of the run: its endpoints are the ready pods that it selects."""
+    body = cluster.services.get((reference.namespace, reference.name))
+    if body is None:
+        return None
+    try:
+        service = KubeObject(body)
+        pods = [pod for pod in cluster.pods if pod.spec.namespace == reference.namespace]
+        ready = sum(pod.ready and not pod.stopping and service.selects(pod.spec.labels) for pod in pods)
+    except InvalidInput as error:
+        return Fact(str(error))
+    if (fact := service_fact(body)) != NO_ENDPOINTS:
+        return fact
+    if not service.spec.get("selector"):
+        return Fact("a local run cannot judge a Service without a selector", remedy=_BY_HAND)
+    return endpoints_fact(ready)
+
+
 def _body(cluster: LocalCluster, reference: ObjectRef) -> Mapping[str, Any] | None:
-    """Return a Job, Deployment or Pod of the run as the API server would, with the fields that gates read."""
+    """Return a workload of the run as the API server would, with the fields that gates read."""
     named = reference.namespace, reference.name
     if reference.kind == "Job":
         return next((job_body(each) for each in cluster.jobs if (each.spec.pod.namespace, each.name) == named), None)
-    if reference.kind == "Deployment":
-        deployments = (each for each in cluster.replicas if each.spec.kind == "Deployment")
-        return next(
-            (deployment_body(each) for each in deployments if (each.spec.pod.namespace, each.name) == named), None
-        )
+    if reference.kind != "Pod":
+        for workload in cluster.replicas:
+            if ObjectRef(workload.spec.kind, workload.spec.pod.namespace, workload.name) == reference:
+                return replicas_body(workload)
+        return None
     pod = next((each for each in cluster.pods if (each.spec.namespace, each.name) == named), None)
     return None if pod is None else pod_body(pod, is_bare=pod in cluster.bare)

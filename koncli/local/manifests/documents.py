@@ -86,7 +86,7 @@ class Documents:
     claims: list[str] = field(default_factory=list)
     connection: dict[str, bytes] = field(default_factory=lambda: {URL_KEY: b""})
     """The content of the Secret with the connection, known once the server runs."""
-    services: list[tuple[str, str]] = field(default_factory=list)
+    services: dict[tuple[str, str], Mapping[str, Any]] = field(default_factory=dict)
     """Namespace and name of each Service."""
     skipped: dict[str, list[str]] = field(default_factory=dict)
     """Kind → names of the objects that are left out."""
@@ -187,7 +187,7 @@ class Documents:
             if kind != "Namespace" or str(name) not in self.namespaces.declared:
                 self.skipped.setdefault(kind, []).append(str(name))
             if (group, kind) == ("", "Service"):
-                self.services.append((namespace, str(name)))
+                self.services[namespace, str(name)] = body
         elif self.admission.allows(body := placed(body, namespace), where):
             _READERS[group, kind](self, str(name), body, where)
 
@@ -217,15 +217,22 @@ class Documents:
         job = {**template, "metadata": {**metadata, "annotations": annotations}}
         self.add_job(job_name(name, minute), placed(job, self.namespaces.of(body)), where, "spec.jobTemplate")
 
-    def add_job(self, name: str, body: Mapping[str, Any], where: str, path: str = "") -> None:
-        """Add the Job at `path` of a document."""
+    def add_job(
+        self,
+        name: str,
+        body: Mapping[str, Any],
+        where: str,
+        path: str = "",
+        owner_labels: Mapping[str, str] | None = None,
+    ) -> None:
+        """Add the Job at `path` of a document. Its owner adds `owner_labels` to its pods."""
         spec, place = _mapping(body, "spec"), f"{path}.spec.template".removeprefix(".")
         if template := self._template(spec, where, place):
             uid = str(uuid.uuid4())
             scheduled = _scheduled(_mapping(_mapping(body, "metadata"), "annotations").get(SCHEDULED))
 
             def injected(index: int | None) -> Fields:
-                pod = as_pod_of(template, job_labels(name, uid), index=index)
+                pod = as_pod_of(template, {**job_labels(name, uid), **(owner_labels or {})}, index=index)
                 of_job = PodJob(completions_of(spec), scheduled, parallelism=KubeJob({"spec": spec}).parallelism)
                 return self._inject(pod, body, where, place, of_job)
 
@@ -238,13 +245,14 @@ class Documents:
     def add_job_set(self, name: str, body: Mapping[str, Any], where: str) -> None:
         """Add the Jobs of a JobSet. They start together."""
         spec = Fields(body, where, self.refusals).child("spec")
+        labels = {"jobset.sigs.k8s.io/jobset-uid": str(uuid.uuid4())}
         for fields in spec.children("replicatedJobs"):
             group, replicas = fields.name(), fields.whole("replicas")
             fields.ignore("dependsOn", "groupName")
             for number in range(1 if replicas is None else replicas):
                 path = f"spec.replicatedJobs[{group}].template"
                 job = placed(fields.mapping("template"), self.namespaces.of(body))
-                self.add_job(f"{name}-{group}-{number}", job, where, path)
+                self.add_job(f"{name}-{group}-{number}", job, where, path, labels)
             fields.done()
 
     def add_replicas(self, name: str, body: Mapping[str, Any], where: str) -> None:

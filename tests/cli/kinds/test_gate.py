@@ -137,7 +137,7 @@ def test_a_gate_that_would_wait_for_itself_is_refused(cli: Cli) -> None:
     "arguments, says",
     [
         (("create", "g", "--condition", "migrate"), "write [NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE]"),
-        (("create", "g", "--condition", "jobs/x"), "type 'jobs' is unknown: did you mean Job?"),
+        (("create", "g", "--condition", "jobb/x"), "type 'jobb' is unknown: did you mean Job?"),
         (("create", "g", "--condition", "job/x=Completed"), "did you mean Complete?"),
         (("create", "g", "--condition", "job/x:many"), "write a whole number"),
         (("create", "g", "--condition", "lease/x:2"), "nothing of a Lease is counted"),

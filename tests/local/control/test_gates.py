@@ -58,3 +58,26 @@ def test_a_gate_can_be_opened_manually_in_a_run(local: Local) -> None:
     )
     assert done.code == 0, done
     assert done.said().count("released") == 1
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("kind", ["StatefulSet", "DaemonSet"])
+def test_a_gate_waits_for_a_server_and_its_service(local: Local, kind: str) -> None:
+    done = local.run(
+        gate("db", (kind, "db"), ("Service", "db")),
+        {**deployment("db", "exec sleep 60"), "kind": kind},
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": {"selector": {"app": "db"}}},
+        job("migrate", "koncli gate wait db"),
+    )
+    assert done.code == 0, done
+    assert "gate/db is open" in done.out
+
+
+@pytest.mark.extended
+def test_a_run_says_that_it_cannot_judge_a_further_kind(local: Local) -> None:
+    done = local.run(
+        konductor("Gate", "db", conditions=[{"apiVersion": "example.org/v1", "kind": "Database", "name": "db"}]),
+        job("look", "until koncli gate status db | grep 'cannot judge'; do sleep 0.1; done"),
+    )
+    assert done.code == 0, done
+    assert "a local run cannot judge its kind: open the gate with koncli gate open" in done.out

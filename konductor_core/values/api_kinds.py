@@ -1,0 +1,45 @@
+"""Kinds of the Kubernetes API as kubectl spells them: `NAME[.VERSION].GROUP`."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple, Self
+
+VERSION_PATTERN: Final = r"v[0-9][a-z0-9]{0,30}"
+GROUP_PATTERN: Final = r"[a-z0-9][-a-z0-9.]{0,159}"
+QUALIFIED_PATTERN: Final = rf"[A-Za-z][-A-Za-z0-9]{{0,62}}\.{GROUP_PATTERN}"
+
+
+class ApiKind(NamedTuple):
+    """A kind by any of its names: `Certificate`, `certificates` or `cert`. The core group is empty.
+
+    Without a `version`, it means the one that the API server prefers.
+    """
+
+    name: str
+    version: str = ""
+    group: str = ""
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        """Parse `certificate.cert-manager.io`, `certificate.v1.cert-manager.io`, or `pvc.v1.` of the core group."""
+        name, _, rest = text.partition(".")
+        version, _, group = rest.partition(".")
+        if re.fullmatch(VERSION_PATTERN, version):
+            return cls(name, version, group)
+        return cls(name, "", rest)
+
+    @property
+    def api_version(self) -> str:
+        """The group and the version as a manifest has them."""
+        return "/".join(filter(None, (self.group, self.version)))
+
+    @property
+    def is_secret(self) -> bool:
+        """True for Secrets."""
+        return not self.group and self.name.lower() in {"secret", "secrets"}
+
+    def __str__(self) -> str:
+        if self.version:
+            return f"{self.name}.{self.version}.{self.group}"
+        return f"{self.name}.{self.group}" if self.group else self.name
