@@ -18,7 +18,7 @@ from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
-from benchmarks import large_cluster, last_release, new_leader, report
+from benchmarks import gates, large_cluster, last_release, new_leader, report
 from benchmarks.figures import Line, Target, at_most, line
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import resource_of
@@ -156,7 +156,9 @@ def main() -> int:
     """Run, and print the report. The exit code is 0 even if a target is missed."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.controller", description=__doc__.partition("\n")[0])
     parser.add_argument("--quick", action="store_true", help="fewer rounds: for a look, not for a verdict")
-    parser.add_argument("--only", choices=("controller", "new leader", "large cluster"), help="one of the tables")
+    parser.add_argument(
+        "--only", choices=("controller", "new leader", "large cluster", "gates"), help="one of the tables"
+    )
     parser.add_argument("--server", choices=("redis", "valkey"), default="redis")
     parser.add_argument("--docs", action="store_true", help="put the results into docs/performance.md, too")
     arguments = parser.parse_args()
@@ -166,6 +168,7 @@ def main() -> int:
             "controller": [measure],
             "new leader": leaders,
             "large cluster": [large_cluster.measure],
+            "gates": [gates.measure],
         }
         for name in [arguments.only] if arguments.only else tables:
             load = report.load()

@@ -173,7 +173,7 @@ def measure(namespace: Namespace, faults: Sequence[Sequence[str]], rounds: int) 
     verdict = (
         f"{rounds} rounds, {sum(map(len, load.held.values())):,} grants: {found.count('two holders')} with a second "
         f"holder, {len(found) - found.count('two holders')} with a token that did not grow. {lost} of "
-        f"{len(load.arrived):,} acknowledged arrivals lost. {len(load.errors)} calls raised an error."
+        f"{len(load.arrived):,} acknowledged arrivals lost. Failed calls: {len(load.errors)}."
     )
     lines = [line(f"pause of grants: {name}", seconds, "s") for name, seconds in pauses.items()]
     longest = line("the longest of all rounds", [max(map(max, pauses.values()))], "s", at_most(TARGET))

@@ -51,15 +51,16 @@ async def measure(url: str, directory: Path, *, quick: bool, version: str, pytho
                     await asyncio.sleep(0.1)
                 took = monotonic() - began
     target = at_most(1) if version == PRESENT else None
+    prefix = "" if version == PRESENT else f"{version}: "
     return [
         Line(
-            f"{version}: worst lag of a status while a new leader checks {objects:,} objects",
+            f"{prefix}worst lag of a status while a new leader checks {objects:,} objects",
             max(lags),
             "s",
             None,
             target,
         ),
-        Line(f"{version}: until all are checked", took, "s"),
+        Line(f"{prefix}until all are checked", took, "s"),
     ]
 
 

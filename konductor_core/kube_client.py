@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 from collections.abc import Mapping
 from contextlib import asynccontextmanager
 from ipaddress import ip_address, ip_network
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar, cast
 from urllib.parse import quote, urlencode, urlsplit
 from urllib.request import getproxies, proxy_bypass
@@ -18,13 +20,15 @@ from urllib.request import getproxies, proxy_bypass
 from aiohttp import ClientError, ClientTimeout
 from kubernetes.aio.client import ApiClient, Configuration
 from kubernetes.aio.config import ConfigException, load_incluster_config
+from kubernetes.aio.dynamic import DynamicClient, ResourceList
 from kubernetes.aio.utils import retry_after_seconds
 
 from konductor_core.errors import KonductorError, quoted
+from konductor_core.values.api_kinds import ApiKind
 from konductor_core.values.identity import GROUP, Kind
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+    from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
 
     from aiohttp import ClientResponse
 
@@ -42,6 +46,7 @@ __all__ = [
     "Missing",
     "Rule",
     "Scope",
+    "ServedKind",
     "in_cluster",
     "rules",
 ]
@@ -77,7 +82,11 @@ RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
     "Pod": ("", "pods"),
     "ResourceQuota": ("", "resourcequotas"),
     "Secret": ("", "secrets"),
+    "Service": ("", "services"),
+    "EndpointSlice": ("discovery.k8s.io", "endpointslices"),
+    "DaemonSet": ("apps", "daemonsets"),
     "Deployment": ("apps", "deployments"),
+    "StatefulSet": ("apps", "statefulsets"),
     "Job": ("batch", "jobs"),
     "CronJob": ("batch", "cronjobs"),
     "NetworkPolicy": ("networking.k8s.io", "networkpolicies"),
@@ -85,7 +94,9 @@ RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
     "ValidatingWebhookConfiguration": (_ADMISSION, "validatingwebhookconfigurations"),
     **{kind: (GROUP, kind.plural) for kind in Kind},
 }
-"""API group and plural name of each kind. The version of all of them is v1."""
+"""API group and plural name of each kind, all of the version v1. Any other kind is called `PLURAL.VERSION.GROUP`."""
+_NO_CACHE: Final = f"{os.devnull}/none"
+"""The discovery of the `kubernetes` package has no option to do without its file, but ignores one that cannot exist."""
 
 
 class ApiError(KonductorError):
@@ -134,9 +145,24 @@ def rules(verbs: str, *kinds: str, part: str = "") -> frozenset[Rule]:
     return frozenset(_rule(verb, kind, part) for verb in verbs.split() for kind in kinds)
 
 
-def _rule(verb: str, kind: str, part: str = "") -> Rule:
+def _resource(kind: str) -> ApiKind:
+    if kind not in RESOURCES:
+        return ApiKind.parse(kind)
     group, plural = RESOURCES[kind]
+    return ApiKind(plural, "v1", group)
+
+
+def _rule(verb: str, kind: str, part: str = "") -> Rule:
+    plural, _, group = _resource(kind)
     return Rule(verb, group, f"{plural}/{part}" if part else plural)
+
+
+class ServedKind(NamedTuple):
+    """One version of a kind that the API serves. `names` are all that kubectl takes for it, in lower case."""
+
+    resource: ApiKind
+    names: frozenset[str]
+    is_namespaced: bool
 
 
 class Scope(NamedTuple):
@@ -204,6 +230,18 @@ class KubernetesClient:
         except Missing:
             return None
 
+    async def discover(self, groups: Collection[str]) -> dict[str, Sequence[ServedKind]]:
+        """Return the kinds of each API group, preferred versions first. A group that does not answer is left out."""
+        try:
+            async with asyncio.timeout(TIMEOUT):
+                discovery = (await DynamicClient(self._client, _NO_CACHE)).resources
+        except Exception as error:  # noqa: BLE001 - the package lets the errors of any malformed reply through
+            raise ApiUnavailable(f"cannot discover the kinds of the Kubernetes API: {type(error).__name__}") from None
+        replies = await asyncio.gather(*(_kinds_of(discovery, group) for group in groups), return_exceptions=True)
+        return {
+            group: kinds for group, kinds in zip(groups, replies, strict=True) if not isinstance(kinds, BaseException)
+        }
+
     async def has_any(self, kind: str) -> bool:
         """Tell if the API has any object of a kind."""
         return bool((await self._call("list", kind, query={"limit": "1"})).get("items"))
@@ -244,7 +282,7 @@ class KubernetesClient:
         query = {**scope.query, "watch": "true", "allowWatchBookmarks": "true", "resourceVersion": version}
         query["timeoutSeconds"] = f"{WATCH_TIMEOUT:.0f}"
         limit = ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT, sock_read=WATCH_TIMEOUT + CONNECT_TIMEOUT)
-        async with self._answer(rule, _path(rule, scope.namespace, ""), None, query, limit) as answer:
+        async with self._answer(rule, _path(rule, scope.kind, scope.namespace, ""), None, query, limit) as answer:
             if answer.status != OK:
                 _document(rule, answer.status, await answer.read(), is_json_patch=False)
             while line := await answer.content.readline():
@@ -304,7 +342,7 @@ class KubernetesClient:
         within: float = TIMEOUT,
     ) -> dict[str, Any]:
         rule = self._granted_rule(verb, kind, part)
-        path, limit = _path(rule, namespace, name), ClientTimeout(total=within, sock_connect=CONNECT_TIMEOUT)
+        path, limit = _path(rule, kind, namespace, name), ClientTimeout(total=within, sock_connect=CONNECT_TIMEOUT)
         for pause in (*self._backoff, None):
             try:
                 async with self._answer(rule, path, body, query or {}, limit) as answer:
@@ -353,6 +391,21 @@ class KubernetesClient:
                 self._observe(rule, status)
 
 
+async def _kinds_of(discovery: Any, group: str) -> list[ServedKind]:  # noqa: ANN401 - the package has no types for it
+    prefix = "apis" if group else "api"
+    versions = (await discovery.parse_api_groups())[prefix].get(group, {})
+    served = []
+    for version in sorted(versions, key=lambda name: not versions[name].preferred):
+        async with asyncio.timeout(CONNECT_TIMEOUT):
+            by_kind = await discovery.get_resources_for_api_version(prefix, group, version, preferred=False)
+        for resource in chain.from_iterable(by_kind.values()):
+            if not isinstance(resource, ResourceList):
+                short_names = resource.to_dict()["shortNames"] or ()  # the package leaves `short_names` empty
+                names = {resource.kind.lower(), resource.name, *short_names}
+                served.append(ServedKind(ApiKind(resource.name, version, group), frozenset(names), resource.namespaced))
+    return served
+
+
 def _proxy(server: str) -> str | None:
     """Return the proxy for a server by the variables `HTTPS_PROXY` and `NO_PROXY`, as kubectl uses them."""
     url = urlsplit(server)
@@ -369,7 +422,7 @@ def _is_in(host: str, network: str) -> bool:
         return False
 
 
-def _path(rule: Rule, namespace: str, name: str) -> str:
+def _path(rule: Rule, kind: str, namespace: str, name: str) -> str:
     """Return the path of a collection, of an object in it, or of its subresource.
 
     Raises `Missing` for names that no object can have: the API server would read them as several steps of the path.
@@ -378,7 +431,8 @@ def _path(rule: Rule, namespace: str, name: str) -> str:
         if each in {".", ".."} or "/" in each or "%" in each:
             raise Missing(f"no {rule.resource} can have the name {quoted(each)}", 404)
     resource, _, part = rule.resource.partition("/")
-    steps = ["apis", rule.group, "v1"] if rule.group else ["api", "v1"]
+    version = _resource(kind).version
+    steps = ["apis", rule.group, version] if rule.group else ["api", version]
     steps += ["namespaces", namespace] if namespace else []
     steps += [step for step in (resource, name, part) if step]
     return "/" + "/".join(quote(step, safe="") for step in steps)

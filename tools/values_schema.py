@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import yaml
 
+from konductor_core.controller.settings import GATE_KIND_PATTERN
 from konductor_core.values.durations import DURATION_PATTERN
 from konductor_webhook.injection.environment import POD_VARIABLES
 
@@ -59,6 +60,7 @@ _MORE: Final[dict[str, dict[str, Any]]] = {
     "webhook.connect": {"enum": ["all", "detected"]},
     "webhook.podVariables": {"items": {"enum": [*POD_VARIABLES]}},
     "controller.scriptRights": {"type": ["string", "array"], "pattern": "^(keep|none|all)$", "items": _NAMESPACE},
+    "controller.gateKinds": {"items": {**_TEXT, "pattern": GATE_KIND_PATTERN}},
     "controller.quotas.connections": _QUOTA,
     "controller.quotas.memory": _QUOTA,
     "controller.quotas.objects": {"minimum": 1, "maximum": 1_000_000},

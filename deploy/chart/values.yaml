@@ -43,8 +43,11 @@ controller:
   # user, for a Redis that does not let it create users.
   tenancy: isolated
   # Namespaces that may send Lua scripts, as koncli and the library of 0.1.0, build 1 do: keep, none, all, or a list of
-  # names. keep: those that may now, so none in a new installation. docs/security.md#scripts has the risk.
+  # names. keep: those that may now, so none in a new installation. docs/upgrades.md has the risk.
   scriptRights: keep
+  # Further kinds that gates may name, as PLURAL.GROUP: [certificates.cert-manager.io]. The controller gets read access to
+  # them in all namespaces. Secrets are refused.
+  gateKinds: []
   # The most that one namespace may take. While Redis is nearly full, the controller disables the Redis user of a namespace
   # above the first two; docs/security.md has the details. Both are a percentage or an amount; 0 is no quota.
   quotas:
@@ -142,7 +145,8 @@ redis:
   # 1, or 3 for a master and two replicas with Sentinel, which survive the loss of a node. To change it, follow
   # docs/high-availability.md.
   replicas: 1
-  # Its image: Redis 7.0 to 8, or Valkey 7.2 to 9. Leases outlast a long outage only with Valkey 8.1 or newer.
+  # Its image: Redis 7.0 to 8, or Valkey 7.2 to 9. After a restart, Valkey 8.1 or newer gives all leases a grace
+  # period. With other servers, only the leases of pods get one, from the controller.
   image: docker.io/valkey/valkey:9.0-alpine
   # Pull policy: Always, IfNotPresent or Never.
   imagePullPolicy: IfNotPresent
@@ -154,7 +158,8 @@ redis:
   # Memory limit for its data. It evicts no keys: when it is full, writes are refused and releases still work. A fifth of
   # it is a reserve for the time after one namespace has filled the rest.
   maxmemory: 512mb
-  # Connections that it accepts at one time. Each waiting pod has two, and each pod that holds a lease has one.
+  # Connections that it accepts at one time. A pod that waits for permits has two. A pod that holds a lease, or waits
+  # for a barrier, gate or wait group, has one.
   maxclients: 100000
   # Additional lines of its configuration file.
   config: ""

@@ -18,6 +18,7 @@ from konductor_core.controller.settings import (
     DEFAULT_LISTEN,
     DEFAULT_OBJECTS,
     ControllerSettings,
+    gate_kinds,
     listen_address,
     quota,
     resync_ms,
@@ -99,6 +100,12 @@ def _setting(name: str, **attributes: Any) -> Callable[[Callable[..., None]], Ca
     default="keep",
     help="Namespaces that may send Lua scripts, as 0.1.0, build 1 does: keep (those that may now), none, all, or "
     "names with commas.",
+)
+@_setting(
+    "--gate-kinds",
+    metavar="KINDS",
+    default="",
+    help="Further kinds that gates may name, as PLURAL.GROUP with commas. RBAC must grant get, list and watch on them.",
 )
 @click.option(
     "--redis-policy",
@@ -210,6 +217,7 @@ def _settings(options: dict[str, Any]) -> ControllerSettings:
         tenancy=options["tenancy"],
         script_rights=ScriptRights.parse(options["script_rights"]),
         metrics_objects=options["metrics_objects"],
+        gate_kinds=gate_kinds(options["gate_kinds"]),
         redis_policy=options["redis_policy"],
         redis_tls=options["redis_tls"],
         redis_maxmemory=quota(options["redis_maxmemory"]).amount,

@@ -9,18 +9,20 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from konductor_core.controller.script_rights import ScriptRights
 from konductor_core.errors import InvalidInput, quoted
+from konductor_core.values.api_kinds import GROUP_PATTERN, ApiKind
 from konductor_core.values.durations import MINUTE, SECOND, to_ms
 
 if TYPE_CHECKING:
     from konductor_core.settings.config import Settings as RedisSettings
 
-__all__ = ["ControllerSettings", "Quota", "listen_address", "quota", "resync_ms"]
+__all__ = ["ControllerSettings", "Quota", "gate_kinds", "listen_address", "quota", "resync_ms"]
 
 SHORTEST_RESYNC: Final = 10 * SECOND
 DEFAULT_RESYNC: Final = 10 * MINUTE
 DEFAULT_OBJECTS: Final = 5_000
 DEFAULT_LISTEN: Final = "0.0.0.0:8080"
 DEFAULT_SCRIPT_RIGHTS: Final = ScriptRights()
+GATE_KIND_PATTERN: Final = rf"^[a-z][-a-z0-9]*(\.{GROUP_PATTERN})?$"
 _AMOUNT: Final = re.compile(r"(\d{1,15})(%|[kmg]b?)?", re.ASCII)
 _UNITS: Final = {None: 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
 """The units of Redis' configuration."""
@@ -67,6 +69,7 @@ class ControllerSettings:
     memory_quota: Quota = DEFAULT_QUOTA
     connection_quota: Quota = DEFAULT_QUOTA
     object_quota: int = DEFAULT_OBJECTS
+    gate_kinds: frozenset[ApiKind] = frozenset()
     kubeconfig: str = ""
     context: str = ""
 
@@ -77,6 +80,19 @@ def listen_address(text: str) -> tuple[str, int]:
     if not colon or not port.isascii() or not port.isdigit() or int(port) > 65_535:
         raise InvalidInput(f"listen address {quoted(text)} is not valid: write host:port, for example {DEFAULT_LISTEN}")
     return host.removeprefix("[").removesuffix("]") or "0.0.0.0", int(port)  # noqa: S104 - as above
+
+
+def gate_kinds(text: str) -> frozenset[ApiKind]:
+    """Return the further kinds that gates may read, from `PLURAL.GROUP` with commas. Raises `InvalidInput`."""
+    kinds = set()
+    for entry in text.replace(",", " ").split():
+        if not re.fullmatch(GATE_KIND_PATTERN, entry):
+            raise InvalidInput(f"gate kind {quoted(entry)} is not valid: write it like certificates.cert-manager.io")
+        kind = ApiKind.parse(entry)
+        if kind.is_secret:
+            raise InvalidInput(f"gates may never read Secrets: take {entry} out of the gate kinds")
+        kinds.add(kind)
+    return frozenset(kinds)
 
 
 def resync_ms(text: str) -> int:

@@ -109,3 +109,20 @@ def test_only_the_users_of_the_value_may_do_so() -> None:
     ]
     binding = named(render("everything"), "RoleBinding", "konductor-redis-portforward")
     assert binding["subjects"] == [{"kind": "Group", "name": "data-engineers"}]
+
+
+def test_gate_kinds_grant_read_access_to_just_those() -> None:
+    documents = render("", "controller.gateKinds={clusters.postgresql.cnpg.io,persistentvolumeclaims}")
+    resources = (("postgresql.cnpg.io", "clusters"), ("", "persistentvolumeclaims"))
+    added = {rule for rule, _, _ in granted(documents, CONTROLLER)} - access.RULES
+    assert added == {Rule(verb, *resource) for verb in ("get", "list", "watch") for resource in resources}
+    (container,) = named(documents, "Deployment", CONTROLLER)["spec"]["template"]["spec"]["containers"]
+    assert {"name": "KONDUCTOR_GATE_KINDS", "value": "clusters.postgresql.cnpg.io,persistentvolumeclaims"} in container[
+        "env"
+    ]
+
+
+@pytest.mark.parametrize("entry", ["secrets", "secrets.", "secrets.v1", "*", "pods/exec"])
+def test_gate_kinds_never_grant_secrets(entry: str) -> None:
+    with pytest.raises(RuntimeError, match="gateKinds"):
+        render("", f"controller.gateKinds={{{entry}}}")

@@ -26,8 +26,22 @@ rules:
     resources: [jobs]
     verbs: [get, list, watch]
   - apiGroups: [apps]
-    resources: [deployments]
+    resources: [deployments, statefulsets, daemonsets]
     verbs: [get, list, watch]
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get, list, watch]
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list, watch]
+  {{- range .Values.controller.gateKinds | default list | uniq }}
+  {{- if regexMatch "^secrets?(\\.(v[0-9][a-z0-9]*\\.?)?)?$|[*/]" . }}
+  {{- fail (printf "controller.gateKinds has %s: gates may never read Secrets, subresources or wildcards; take it out" .) }}
+  {{- end }}
+  - apiGroups: [{{ splitList "." . | rest | join "." | quote }}]
+    resources: [{{ splitList "." . | first | quote }}]
+    verbs: [get, list, watch]
+  {{- end }}
   - apiGroups: [""]
     resources: [namespaces, nodes]
     verbs: [list, watch]

@@ -83,6 +83,10 @@ spec:
               value: {{ ternary "konductor-redis-clients" "" (and .Values.networkPolicy.enabled .Values.redis.enabled) | quote }}
             - name: KONDUCTOR_REDIS_TLS
               value: {{ include "konductor.redisTls" . }}
+            {{- with .Values.controller.gateKinds }}
+            - name: KONDUCTOR_GATE_KINDS
+              value: {{ join "," . | quote }}
+            {{- end }}
             {{- with .Values.controller.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

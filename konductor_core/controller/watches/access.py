@@ -14,7 +14,9 @@ from konductor_core.models import SPECS
 from konductor_core.pods.annotations import CONTROLLER
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection
+
+    from konductor_core.values.api_kinds import ApiKind
 
 __all__ = ["RULES", "configuration", "connect"]
 
@@ -24,6 +26,8 @@ RULES: Final = (
     | rules("patch", *SPECS, "Pod", part="status")
     | rules("get patch delete", "Pod")
     | rules("get", "Job", "Deployment")
+    | rules("get list watch", "StatefulSet", "DaemonSet", "Service")
+    | rules("list watch", "EndpointSlice")
     | rules("get create patch", "Secret", "NetworkPolicy")
     | rules("list watch delete", "ConfigMap")
     | rules("create list watch", "Event")
@@ -50,6 +54,10 @@ async def configuration(kubeconfig: str = "", context: str = "") -> Configuratio
     return found
 
 
-def connect(settings: Configuration, observe: Callable[[Rule, int], None] | None = None) -> KubernetesClient:
-    """Return a client with the controller's rules. `observe` is that of `KubernetesClient`."""
-    return KubernetesClient(settings, CONTROLLER, RULES, observe=observe)
+def connect(
+    settings: Configuration, observe: Callable[[Rule, int], None] | None = None, gate_kinds: Collection[ApiKind] = ()
+) -> KubernetesClient:
+    """Return a client with the controller's rules, which also reads `gate_kinds`. `observe` is the client's."""
+    return KubernetesClient(
+        settings, CONTROLLER, RULES | rules("get list watch", *map(str, gate_kinds)), observe=observe
+    )

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from konductor_core.gates.evaluate import GATES_FROM
-from konductor_core.gates.facts import FACTS
+from konductor_core.gates.facts import FACTS, resource_fact
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE
 from konductor_core.values.guests import SHARED_WITH, listed
@@ -105,17 +105,18 @@ class Resource:
 
 @dataclass(frozen=True, slots=True)
 class GateSubject:
-    """A Job, Deployment or Pod that a gate may name: only the state that its conditions can name."""
+    """An object of Kubernetes that a gate may name: only the state that its conditions can name."""
 
     key: ObjectRef
     version: str
     fact: Fact
+    uid: str = ""
 
     @classmethod
     def of(cls, kind: str, body: Mapping[str, Any]) -> GateSubject:
-        """Return the workload in an answer of the API."""
-        workload = KubeObject(body)
-        return cls(workload.ref(kind), workload.version, FACTS[kind](body))
+        """Return the object in an answer of the API."""
+        subject = KubeObject({"metadata": body.get("metadata")})  # the rest of a further kind may have any form
+        return cls(subject.ref(kind), subject.version, FACTS.get(kind, resource_fact)(body), subject.uid)
 
 
 Workload = GateSubject

@@ -30,6 +30,9 @@ CONFIG_MAPS: Final = kmock.resource("", "v1", "configmaps")
 POLICIES: Final = kmock.resource("networking.k8s.io", "v1", "networkpolicies")
 JOBS: Final = kmock.resource("batch", "v1", "jobs")
 DEPLOYMENTS: Final = kmock.resource("apps", "v1", "deployments")
+STATEFUL_SETS: Final = kmock.resource("apps", "v1", "statefulsets")
+SERVICES: Final = kmock.resource("", "v1", "services")
+ENDPOINT_SLICES: Final = kmock.resource("discovery.k8s.io", "v1", "endpointslices")
 _SERVED: ContextVar[tuple[kmock.Request, ...]] = ContextVar("served", default=())
 WRITES: Final = {kmock.action.CREATE, kmock.action.UPDATE, kmock.action.DELETE}
 
@@ -71,6 +74,9 @@ class Api(kmock.KubernetesEmulator):
             (POLICIES, "NetworkPolicy", True),
             (JOBS, "Job", True),
             (DEPLOYMENTS, "Deployment", True),
+            (STATEFUL_SETS, "StatefulSet", True),
+            (SERVICES, "Service", True),
+            (ENDPOINT_SLICES, "EndpointSlice", True),
         ):
             self.resources[resource] = kmock.ResourceInfo(
                 kind=kind_name, verbs={"list", "watch", "get"}, namespaced=namespaced
@@ -220,6 +226,11 @@ class Api(kmock.KubernetesEmulator):
         plural = str(resource.plural).removeprefix("the-")
         await self._send("POST", f"{root}/{resource.version}{where}/{plural}", {"metadata": metadata, **body})
 
+    async def change(self, resource: kmock.resource, name: str, namespace: str, **patch: Any) -> None:
+        """Change an object of another kind."""
+        root = f"/apis/{resource.group}" if resource.group else "/api"
+        await self._send("PATCH", f"{root}/{resource.version}/namespaces/{namespace}/{resource.plural}/{name}", patch)
+
     async def add_namespace(self, name: str) -> None:
         """Create a namespace."""
         await self.add(NAMESPACES, name)
@@ -277,11 +288,14 @@ class Api(kmock.KubernetesEmulator):
 
 def selects(request: kmock.Request, body: Any) -> bool:
     """Tell if an object has the fields and the label that a list or a watch selects."""
-    name, equals, value = request.params.get("labelSelector", "").partition("=")
     labels = body["metadata"].get("labels") or {}
-    is_labelled = labels.get(name) == value if equals else name.removeprefix("!") in labels
+    for term in filter(None, request.params.get("labelSelector", "").split(",")):
+        name, equals, value = term.partition("=")
+        is_labelled = labels.get(name) == value if equals else name.removeprefix("!") in labels
+        if is_labelled == name.startswith("!"):
+            return False
     fields = (term.split("=") for term in request.params.get("fieldSelector", "").split(",") if term)
-    return (not name or is_labelled != name.startswith("!")) and all(
+    return all(
         reduce(lambda part, step: part.get(step, {}), path.split("."), body) == wanted for path, wanted in fields
     )
 

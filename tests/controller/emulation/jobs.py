@@ -3,8 +3,8 @@
 import itertools
 from datetime import UTC, datetime
 
-from konductor_core.pods.annotations import POOL, WORK
-from konductor_core.values.kube_objects import JOB_INDEX
+from konductor_core.pods.annotations import COORDINATED_LABEL, POOL, WORK
+from konductor_core.values.kube_objects import JOB_INDEX, job_labels
 from konductor_core.work.jobs import ranges_text
 from tests.controller.emulation import pods, workloads
 
@@ -40,6 +40,7 @@ class Job:
         for slot in sorted(set(range(self.size)) - self.done - self.running.keys()):
             more = {JOB_INDEX: str(slot)} if self.indexed else {POOL: "true"} if self.size > 1 else {}
             metadata = {"annotations": {**self.annotations, WORK: self.name, **more}, "ownerReferences": [self.owner]}
+            metadata["labels"] = {COORDINATED_LABEL: "true", **job_labels(self.name, self.owner["uid"])}
             self.running[slot] = name = f"{self.name}-{next(_NUMBERS)}"
             self.pods.add(name)
             await pods.new(self.stage, name, metadata=metadata)

@@ -248,3 +248,20 @@ async def test_gates_that_redis_has_lost_are_restored(any_server: Server) -> Non
 
 async def all_there(stage: Stage, names: Iterable[str]) -> bool:
     return {(G, name) for name in names} <= set(await stage.konductor.objects())
+
+
+async def test_a_pause_does_not_hide_whether_a_lock_is_held(any_server: Server) -> None:
+    async with Stage(any_server.url) as stage, stage.controller():
+        k = stage.konductor
+        for lock in (k.mutex("x"), k.rwmutex("x"), k.lease("x")):
+            await lock.define()
+        await k.semaphore("x").define(1)
+        held = await k.mutex("x").lock()
+        for paused in (k.mutex("x"), k.rwmutex("x"), k.lease("x"), k.semaphore("x")):
+            await paused.pause()
+        await gate(stage, "ready", on("Semaphore/x"))
+        await says(stage, "ready", "Paused, 0 of 1 permits free")
+        await gate(stage, "g", on("Mutex/x"), on("RWMutex/x"), on("Lease/x", state="Available"))
+        await says(stage, "g", "Locked and paused", "Unlocked and paused", "Available and paused")
+        await held.release()
+        await stage.shown("g", G, phase="Open")

@@ -8,3 +8,5 @@ redis:
   tls:
     enabled: true
     secretName: certificate-of-redis
+controller:
+  gateKinds: [certificates.cert-manager.io]

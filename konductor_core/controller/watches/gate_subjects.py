@@ -1,0 +1,134 @@
+"""The objects of Kubernetes that undecided gates name: their watches, and the states of those that are no workloads."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from konductor_core.controller.watches.gate_kinds import GateKinds
+from konductor_core.controller.watches.reflector import NamespaceReflectors
+from konductor_core.controller.watches.view import GateSubject, Table
+from konductor_core.gates.facts import FACTS, Fact, resource_fact, service_fact
+from konductor_core.gates.services import SERVICE_NAME, EndpointSlice, with_endpoints
+from konductor_core.kube_client import ApiError, Scope
+from konductor_core.values.api_kinds import ApiKind
+from konductor_core.values.kube_objects import KubeObject
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection
+
+    from konductor_core.kube_client import KubernetesClient
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["GateSubjects"]
+
+
+class GateSubjects:
+    """Keeps `table` current. `changed` gets each object with a new state, and `kind_changed` each discovered kind.
+
+    Both get kinds as gates spell them. All spellings of a further kind share one watch, under the name of its resource.
+    """
+
+    def __init__(
+        self,
+        api: KubernetesClient,
+        table: Table[ObjectRef, GateSubject],
+        listed: Collection[ApiKind],
+        *,
+        changed: Callable[[ObjectRef], None],
+        kind_changed: Callable[[str], None],
+    ) -> None:
+        self._api = api
+        self._table = table
+        self._changed = changed
+        self._kind_changed = kind_changed
+        self._places: Collection[tuple[str, str]] = ()
+        self._kinds = GateKinds(api, listed, self._discovered)
+        self._makers: dict[str, Callable[[Any], GateSubject]] = {}
+        self._watches = NamespaceReflectors(api, table, self._makers)
+        slices: Table[ObjectRef, EndpointSlice] = Table()
+        self._slice_watches = NamespaceReflectors(api, slices, {"EndpointSlice": EndpointSlice.of})
+        self._slices_of: defaultdict[ObjectRef, set[EndpointSlice]] = defaultdict(set)
+        table.listeners.append(self._subject_changed)
+        slices.listeners.append(self._slice_changed)
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            for part in (self._kinds, self._watches, self._slice_watches):
+                tasks.create_task(part.run())
+
+    def want(self, places: Collection[tuple[str, str]]) -> None:
+        """Watch these pairs of a kind and a namespace, and no others."""
+        self._places = places
+        self._kinds.want({kind for kind, _ in places if kind not in FACTS})
+        namespaces: defaultdict[str, set[str]] = defaultdict(set)
+        for kind, namespace in places:
+            if kind in FACTS:
+                namespaces[kind].add(namespace)
+            elif isinstance(resource := self._kinds.known.get(kind), ApiKind):
+                namespaces[str(resource)].add(namespace)
+        for kind in namespaces:
+            self._makers[kind] = partial(GateSubject.of, kind)
+        for kind in self._makers:
+            self._watches.want(kind, namespaces[kind])
+        self._slice_watches.want("EndpointSlice", namespaces["Service"])
+
+    def covers(self, target: ObjectRef) -> bool:
+        """Tell if the table has the object, provided that it exists."""
+        return self._watches.covers(target.kind, target.namespace)
+
+    async def service(self, target: ObjectRef, *, fresh: bool) -> Fact | None:
+        """Return the state of a Service, or None if it does not exist. A `fresh` state is read from the API."""
+        if not fresh and self.covers(target) and self._slice_watches.covers("EndpointSlice", target.namespace):
+            seen = self._table.items.get(target)
+            return with_endpoints(seen.fact, seen.uid, self._slices_of.get(target, ())) if seen else None
+        body = await self._api.get(target)
+        if body is None:
+            return None
+        scope = Scope("EndpointSlice", target.namespace, f"{SERVICE_NAME}={target.name}")
+        slices, _ = await self._api.snapshot(scope, EndpointSlice.of)
+        return with_endpoints(service_fact(body), KubeObject(body).uid, slices)
+
+    async def resource(self, target: ObjectRef, *, fresh: bool) -> Fact | None:
+        """Return the same for an object of a further kind."""
+        resource = self._kinds.known.get(target.kind, Fact("its kind is being looked up"))
+        if isinstance(resource, Fact):
+            return resource
+        target = target._replace(kind=str(resource))
+        if not fresh and self.covers(target):
+            seen = self._table.items.get(target)
+            return seen.fact if seen else None
+        try:
+            body = await self._api.get(target)
+        except ApiError:
+            self._kinds.refresh()  # its CRD or the right to read it may be gone
+            raise
+        return None if body is None else resource_fact(body)
+
+    def _discovered(self, kind: str) -> None:
+        self.want(self._places)
+        self._kind_changed(kind)
+
+    def _subject_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
+        if before and after and (before.fact, before.uid) == (after.fact, after.uid):
+            return
+        if key.kind in FACTS:
+            self._changed(key)
+            return
+        watched = ApiKind.parse(key.kind)
+        for kind, resource in self._kinds.known.items():
+            if resource == watched:
+                self._changed(key._replace(kind=kind))
+
+    def _slice_changed(self, _key: ObjectRef, before: EndpointSlice | None, after: EndpointSlice | None) -> None:
+        if before:
+            self._slices_of[before.service].discard(before)
+            if not self._slices_of[before.service]:
+                del self._slices_of[before.service]
+            self._changed(before.service)
+        if after:
+            self._slices_of[after.service].add(after)
+            self._changed(after.service)
