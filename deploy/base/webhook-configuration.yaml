@@ -347,7 +347,7 @@ webhooks:
   - name: ended
     expression: oldObject.?status.?phase.orValue('') == 'Failed' || ((oldObject.?status.?phase.orValue('') == 'Succeeded'
       || 'konductor.io/main-container' in oldObject.metadata.?annotations.orValue({})) && oldObject.metadata.?annotations.orValue({}).exists(k,
-      k in ['konductor.io/arrive-barrier', 'konductor.io/done-waitgroup']))
+      k in ['konductor.io/arrive-barrier', 'konductor.io/done-waitgroup', 'konductor.io/on-lost', 'arrival.konductor.io/stopped']))
   objectSelector:
     matchExpressions:
     - key: konductor.io/coordinated

@@ -170,11 +170,11 @@ class Values(Mapping[str, str]):
         choices = " or ".join(filter(None, (default, *others)))
         raise InvalidInput(f"annotation {annotation} {quoted(value)} is unknown: use {choices}")
 
-    def flag(self, annotation: Annotation, *, default: bool) -> bool:
-        """Return true or false, written in any case."""
+    def flag(self, annotation: Annotation, *also_true: str, default: bool) -> bool:
+        """Return true or false, written in any case. The words in `also_true` stand for true."""
         if (value := (self._text(annotation) or "").lower()) in {"true", "false"}:
             return value == "true"
-        return self.choice(annotation, str(default).lower(), str(not default).lower()) == "true"
+        return self.choice(annotation, str(default).lower(), str(not default).lower(), *also_true) != "false"
 
     def holder(self, annotation: Annotation) -> str | None:
         """Return the name of a holder; it may contain variables."""

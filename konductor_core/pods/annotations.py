@@ -30,6 +30,7 @@ __all__ = [
     "GUESTS",
     "KEEPER",
     "LEASE_LOST",
+    "MAX_HOLD_EXCEEDED",
     "MIN_REPLICAS_KEY",
     "MIRROR_LABEL",
     "POOL",
@@ -117,9 +118,10 @@ class Annotation(StrEnum):
         (
             "With `init` the pod waits and acquires in init containers. With `schedule` it does both unscheduled, and "
             "uses no node, memory or GPU until everything has opened and it has all its permits. Then the controller "
-            "removes its scheduling gate. A failed wait fails the pod, unless its `restartPolicy` is `Always`. A wait "
-            "that times out fails the pod of a CronJob; any other pod gets an Event and waits on. The default is the "
-            "chart's `webhook.waitMode`, which is `init` unless an administrator has changed it."
+            "removes its scheduling gate. A failed wait fails the pod, unless its `restartPolicy` is `Always`. If "
+            "a `wait-*` annotation times out, an unscheduled pod of a CronJob fails; any other gets an Event and "
+            "waits on. An `acquire-timeout` fails no unscheduled pod. The default is the chart's `webhook.waitMode`, "
+            "which is `init` unless an administrator has changed it."
         ),
         "schedule",
     )
@@ -179,8 +181,8 @@ class Annotation(StrEnum):
         "a duration",
         (
             "Timeout of the acquire, after which a pod with `restartPolicy: Never` fails; any other pod queues again. "
-            "By default it has no timeout. With `0` the pod tries once. A pod that waits unscheduled does not fail: "
-            "it gets an Event, and waits on."
+            "By default it has no timeout. With `0` the pod tries once. A pod that waits unscheduled does not fail, "
+            "even that of a CronJob: it gets an Event, and waits on."
         ),
         "10m",
     )
@@ -254,6 +256,16 @@ class Annotation(StrEnum):
         ),
         "$(label:dag_id)/$(label:task_id)",
     )
+    LAST_TRY = (
+        "last-try",
+        "`true` (default) or `false`",
+        (
+            "With `false`, a tool such as Airflow repeats the work if this pod or its Job fails. The failure is "
+            "reported, but triggers neither `onFailure: Fail`, nor `arrive-on: completion`, nor the advice to rerun. "
+            "Give all tries the same `arrival-id`."
+        ),
+        "false",
+    )
     RUN = (
         "run",
         "text of up to 253 bytes, also with variables",
@@ -277,12 +289,13 @@ class Annotation(StrEnum):
     )
     EARLY_RELEASE = (
         "early-release",
-        "`true` or `false` (default)",
+        "`true`, `main-container` or `false` (default)",
         (
             "With `true` the leases are released as soon as all containers under `spec.containers` have exited, about "
             "a second before the kubelet would stop the keeper. Native sidecars then run on without the leases. The "
             "pod needs `restartPolicy: Never`, and its containers share one process namespace. A container that ends "
-            "within 50 ms may go unseen; the leases are then released as usual."
+            "within 50 ms may go unseen; the leases are then released as usual. With the value `main-container`, only "
+            "the containers in that annotation must have exited, and all others run on without the leases."
         ),
         "true",
     )
@@ -309,8 +322,9 @@ class Annotation(StrEnum):
         "`job`, or `barrier/name`",
         (
             "With `job`, the pods of a Job share their leases, and keep them between pods until the Job has ended, is "
-            "suspended or is deleted. With a barrier, the pods of one run that name it do so until it has opened or "
-            "failed. It needs a timeout. The leases last at least as long as a pod that has them runs."
+            "suspended or is deleted. With `barrier/tested`, all pods of one run that have this value share their "
+            "leases until `tested` has opened or failed. That barrier needs a `timeout`. The leases last at least as "
+            "long as a pod that has them runs."
         ),
         "barrier/tested",
     )
@@ -428,10 +442,13 @@ DONE_INDEXES: Final = f"arrival.{GROUP}/done-indexes"
 """Annotation by `koncli rerun`: the indexes of a Job that an earlier attempt has completed, such as `0,2-4`."""
 
 STOPPED: Final = f"arrival.{GROUP}/stopped"
-"""Annotation by the controller, of a pod that it deletes for `on-lost` or `onConflict`. Such a pod does not arrive."""
+"""Annotation by the controller, of a pod that it deletes for `on-lost`, `onConflict` or `maxHold`."""
 
 SUPERSEDED: Final = "Superseded"
 """The value of that annotation for `onConflict`."""
+
+MAX_HOLD_EXCEEDED: Final = "MaxHoldExceeded"
+"""Its value for `maxHold`."""
 
 LEASE_LOST: Final = "LeaseLost"
 """Its value for `on-lost`, and the first word of the termination message of a keeper that has sent SIGTERM."""

@@ -17,7 +17,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import COUNT_MAX, PRIORITY_MAX, check_holder, split_key
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from konductor_core.values.quantities import Amount
 
@@ -27,6 +27,9 @@ WaitMode = Literal["init", "schedule"]
 ArriveOn = Literal["success", "completion", "start"]
 OnLost = Literal["continue", "signal", "delete-pod"]
 PullPolicy = Literal["Always", "IfNotPresent", "Never"]
+
+AFTER_MAIN: Final = Annotation.MAIN_CONTAINER.word
+"""The value of `early-release` that does not wait for helper containers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,9 +107,11 @@ class Coordination:
     arrive_on: ArriveOn = "success"
     main_containers: tuple[str, ...] = ()
     arrival_id: str = ""
+    is_last_try: bool = True
     run: str = ""
     on_lost: OnLost = "continue"
     early_release: bool = False
+    releases_after_main: bool = False
     api: bool = False
     holder: str | None = None
     hold_until: str = ""
@@ -140,6 +145,15 @@ class Coordination:
     def meets_at(self, arrive: Arrive) -> bool:
         """Tell if the pod waits for the others at a barrier at which it arrives: it is a worker of a gang."""
         return arrive.kind is Kind.BARRIER and any(each.id == arrive.id for each in self.waits)
+
+    def releases_after(self, containers: Sequence[str]) -> Sequence[str]:
+        """Return those of the pod's own containers whose exit releases its leases early.
+
+        If the pod lacks a main container, the whole pod decides, as it does for arrivals.
+        """
+        if self.releases_after_main and self.main_containers and set(self.main_containers) <= set(containers):
+            return self.main_containers
+        return containers if self.early_release else ()
 
     def holder_of(self, pod: str, uid: str, node: str = "") -> str:
         """Return the holder of a pod: the annotation with its variables replaced, or the pod's name.
@@ -194,9 +208,11 @@ class Coordination:
             arrive_on=values.choice(Annotation.ARRIVE_ON, "success", "completion", "start"),
             main_containers=values.words(Annotation.MAIN_CONTAINER),
             arrival_id=values.run(Annotation.ARRIVAL_ID),
+            is_last_try=values.flag(Annotation.LAST_TRY, default=True),
             run=values.run(Annotation.RUN),
             on_lost=values.choice(Annotation.ON_LOST, "continue", "signal", "delete-pod"),
-            early_release=values.flag(Annotation.EARLY_RELEASE, default=False),
+            early_release=values.flag(Annotation.EARLY_RELEASE, AFTER_MAIN, default=False),
+            releases_after_main=values.word(Annotation.EARLY_RELEASE) == AFTER_MAIN,
             api=values.flag(Annotation.API, default=False),
             holder=values.holder(Annotation.HOLDER),
             hold_until=_hold_until(values),

@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.errors import InvalidInput
 from konductor_core.values.kube_objects import JOB_INDEX
-from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, PodRole
+from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, RESTARTS_ALWAYS, PodRole
 from konductor_webhook.injection.environment import PodJob
 from konductor_webhook.injection.inject import inject
 from tests.webhook.pods import DEFAULTS, JOB, admitted, named, pod
@@ -73,6 +73,32 @@ def test_a_hold_without_a_meaning_is_refused(annotations, error):
 )
 def test_the_containers_of_a_job_know_how_new_it_is(job, stamp):
     assert {"name": JOB_STAMP, "value": stamp} in named(inject(of_job(MUTEX), DEFAULTS, job).pod, "app")["env"]
+
+
+def acquirer_variables(made, job):
+    container = named(inject(made, DEFAULTS, job).pod, "konductor-acquire")
+    return {variable["name"]: variable.get("value") for variable in container["env"]}
+
+
+@pytest.mark.parametrize(
+    "annotations,stamp",
+    [
+        ({"run": "v1", "arrival-id": "sales/load"}, "task/etl/v1/sales%2Fload 70001 0"),
+        ({"run": "v1"}, None),
+        ({"arrival-id": "load"}, None),
+    ],
+)
+def test_a_pod_with_a_run_and_an_arrival_id_competes_as_its_task(annotations, stamp):
+    made = pod(MUTEX | annotations)
+    made["metadata"]["namespace"] = "etl"
+    assert acquirer_variables(made, PodJob(admitted_ms=70_000)).get(JOB_STAMP) == stamp
+
+
+@pytest.mark.parametrize("policy", ["Always", "OnFailure", "Never"])
+def test_a_pod_that_never_ends_may_ask_again_after_a_skip(policy):
+    made = pod(MUTEX)
+    made["spec"]["restartPolicy"] = policy
+    assert (RESTARTS_ALWAYS in acquirer_variables(made, PodJob())) == (policy == "Always")
 
 
 @pytest.mark.parametrize("path,kind", [("/validate", ("batch", "Job")), ("/mutate", ("", "Pod"))])

@@ -173,6 +173,8 @@ def warnings_about(wanted: Coordination, spec: Json) -> list[str]:
     if overran := overrun(wanted, spec.get("activeDeadlineSeconds"), ends="the pod"):
         found.append(overran)
     found += unknown_containers(wanted, spec)
+    if wanted.releases_after_main and not wanted.main_containers:
+        found.append(f"{Annotation.EARLY_RELEASE} waits for all containers: name some in {Annotation.MAIN_CONTAINER}")
     return found
 
 

@@ -15,7 +15,8 @@ from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import ACQUIRER, CONNECTION_DIRECTORY, CONNECTION_SECRET, KEEPER, RUN_DIRECTORY
 from konductor_core.values import amounts
 from konductor_core.values.durations import to_text
-from konductor_core.values.members import HOLD_ROLE, PodRole
+from konductor_core.values.identity import Kind
+from konductor_core.values.members import HOLD_ROLE, RESTARTS_ALWAYS, PodRole
 from konductor_core.values.names import LABEL_MAX
 from konductor_core.values.quantities import Amount, milli
 from konductor_core.values.shapes import items, mapping, named
@@ -138,6 +139,7 @@ class Builder:
     app: Sequence[str] = ()
     hold: str = ""
     role: PodRole | None = None
+    restarts_always: bool = False
 
     @property
     def hands_over(self) -> bool:
@@ -176,6 +178,8 @@ class Builder:
         container = self._container(ACQUIRER, "acquire", *args)
         if self.role:  # a variable, because an image of 0.2.0 would refuse an option
             container["env"].append({"name": HOLD_ROLE, "value": str(self.role)})
+        if self.restarts_always and any(lock.kind is Kind.MUTEX for lock in wanted.acquires):
+            container["env"].append({"name": RESTARTS_ALWAYS, "value": "true"})
         return container
 
     def keeper(self) -> dict[str, Any]:
@@ -184,7 +188,7 @@ class Builder:
         start: Json = {"startupProbe": _PROBE}
         if self.hands_over:
             args, start = [*args, "--before-acquire"], {}
-            args += [f"--release-after={name}" for name in self.app if self.wanted.early_release]
+            args += [f"--release-after={name}" for name in self.wanted.releases_after(self.app)]
         elif self.is_current:
             args, start = [*args, "--no-wait"], {"lifecycle": _HOOK}
         if self.wanted.acquire_namespace:

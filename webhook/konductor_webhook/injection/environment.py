@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote
 
 from konductor_core.pods.annotation_values import PLACEHOLDER
 from konductor_core.pods.annotations import (
@@ -19,6 +20,7 @@ from konductor_core.pods.annotations import (
     Annotation,
 )
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID, JobId, KubePod
+from konductor_core.values.legacy import exact_ms
 from konductor_core.values.members import JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.participants import VARIABLES, participant_of
 from konductor_core.values.process import INSTALLATION
@@ -53,7 +55,7 @@ class PodJob:
     `completions` are None if unknown, and 0 for a work queue of several pods. `scheduled` is the time for
     which it was scheduled, in the zone of its CronJob, or the reason why there is none. `work` is the name that its
     attempts share, if known. It `is_unread` if the API did not answer. `created_ms` is the creation of its first
-    attempt, and `rerun_ms` its own if it is a later one.
+    attempt, and `rerun_ms` its own if it is a later one. `admitted_ms` is the creation of the pod, which dates a task.
     """
 
     completions: int | None = None
@@ -63,6 +65,7 @@ class PodJob:
     created_ms: int = 0
     rerun_ms: int = 0
     parallelism: int = 1
+    admitted_ms: int = 0
 
     def stamp(self, uid: str) -> JobStamp:
         """Return how new the Job with this uid is."""
@@ -145,9 +148,20 @@ def environment(
         groups.append(({"name": "KONDUCTOR_HOLDER", "value": PLACEHOLDER.sub(r"$(KONDUCTOR_\1)", wanted.holder)},))
     if wanted.run:
         groups.append((_from_field("KONDUCTOR_RUN", f"metadata.annotations['{Annotation.RUN}']"),))
-    if uid := job_of(metadata).uid:
-        groups.append(({"name": JOB_STAMP, "value": str(job.stamp(uid))},))
+    if stamp := _stamp(metadata, wanted, job):
+        groups.append(({"name": JOB_STAMP, "value": str(stamp)},))
     return [*groups, _arrival(metadata)]
+
+
+def _stamp(metadata: Json, wanted: Coordination, job: PodJob) -> JobStamp | None:
+    """Return the stamp of a pod's Job or task. A mutex keeps the time of the first pod of a task that asks for it."""
+    if uid := job_of(metadata).uid:
+        return job.stamp(uid)
+    arrival_id = mapping(metadata, "annotations", "metadata.").get(Annotation.ARRIVAL_ID, "").strip()
+    if not (wanted.run and arrival_id and job.admitted_ms):
+        return None
+    parts = text(metadata, "namespace", "metadata."), wanted.run, arrival_id
+    return JobStamp("task/" + "/".join(quote(part, safe="") for part in parts), exact_ms(job.admitted_ms))
 
 
 def plain_identity(

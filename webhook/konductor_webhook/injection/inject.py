@@ -30,8 +30,9 @@ from konductor_core.pods.annotations import (
 )
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.doubts import doubts
+from konductor_core.pods.tools import exit_code_warning, results_warning
 from konductor_core.pods.variables import Variables
-from konductor_core.values.kube_objects import JOB_INDEX
+from konductor_core.values.kube_objects import JOB_INDEX, KubePod
 from konductor_core.values.shapes import items, mapping, named
 from konductor_core.work.attempts import called
 from konductor_core.work.jobs import is_within, ranges_of
@@ -151,6 +152,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         token=token_mounts(spec),
         is_current=bool(hold)
         or (wanted.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
+        restarts_always=spec.get("restartPolicy") == "Always",
         hold=hold,
         role=role_in_hold({**metadata, "annotations": plain}, wanted, job) if hold else None,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
@@ -161,6 +163,8 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     if wanted.adds_containers:
         found += [*raised, *mesh_warnings(metadata, spec, defaults), *dns_warnings(spec, defaults.redis_service)]
     injected = _with_volumes(_with_containers(connected, builder))
+    changed = KubePod({"metadata": metadata, "spec": injected})
+    found += filter(None, (exit_code_warning(changed, wanted), results_warning(changed, wanted)))
     warned = tuple(f"konductor: {each}" for each in (*found, *moved_mounts(injected)))
     return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(wanted)}, injected), wanted, warned)
 

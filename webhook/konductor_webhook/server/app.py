@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import product
@@ -146,6 +147,7 @@ class Server:
     async def _mutate(self, request: Request) -> Verdict:
         if not is_new_pod(request):
             return Verdict()
+        admitted_ms = time.time_ns() // 1_000_000  # noqa: TID251 - a pod gets its creation time after admission
         job = PodJob(scheduled="the webhook has no access to the Kubernetes API")
         if self.jobs is not None:
             with suppress(InvalidInput):  # `mutate` reports a malformed pod
@@ -155,7 +157,7 @@ class Server:
         if self.objects is not None:
             with suppress(InvalidInput):
                 defaults = replace(defaults, windows=await self.objects.with_window(request.namespace, request.object))
-        verdict = mutate(request, defaults, job)
+        verdict = mutate(request, defaults, replace(job, admitted_ms=admitted_ms))
         if self.objects is not None and verdict.wanted is not None:
             try:
                 await self.objects.check_sharing(request.namespace, verdict.wanted)

@@ -16,6 +16,7 @@ from konductor_core.pods.annotations import (
     FALSE,
     PREFIX,
     RESEMBLING,
+    STOPPED,
     TRUE,
     WEBHOOK,
     WORK,
@@ -151,13 +152,14 @@ def _objects(namespace: str) -> Json:
 
 
 def _ended_pods(namespace: str) -> Json:
-    """Deletions of injected pods that have failed, or arrive by their annotations and may have succeeded."""
+    """Deletions of injected pods that have failed, or may have succeeded and either arrive or can be stopped."""
     annotations = "oldObject.metadata.?annotations.orValue({})"
-    arrives = f"{annotations}.exists(k, k in {[str(each) for each in ARRIVES.values()]})"
+    names = [str(name) for name in (*ARRIVES.values(), Annotation.ON_LOST, STOPPED)]
+    matters = f"{annotations}.exists(k, k in {names})"
     phase = "oldObject.?status.?phase.orValue('')"
     may_have_succeeded = f"{phase} == 'Succeeded' || '{Annotation.MAIN_CONTAINER}' in {annotations}"
     return {
-        **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || (({may_have_succeeded}) && {arrives})"),
+        **_deletions(namespace, "", "pods", f"{phase} == 'Failed' || (({may_have_succeeded}) && {matters})"),
         "objectSelector": {"matchExpressions": [{"key": COORDINATED_LABEL, "operator": "Exists"}]},
     }
 

@@ -193,7 +193,7 @@ def retries_if_superseded(workload: Json) -> str:
         return ""
     job = _at(workload, where.maker)
     rules = items(mapping(job, "podFailurePolicy", "spec."), "rules", "spec.podFailurePolicy.")
-    if any(_matches_any_container(rule, Superseded.exit_code) for rule in rules):
+    if job.get("backoffLimit") == 0 or any(_matches_any_container(rule, Superseded.exit_code) for rule in rules):
         return ""
     policy = (
         "" if _at(workload, (*where.template, "spec")).get("restartPolicy") == "Never" else "restartPolicy Never and "

@@ -1,0 +1,54 @@
+"""Warnings for the pods of Airflow, Dagster and Tekton, which are recognised by their labels."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.values.kube_objects import command_of
+
+if TYPE_CHECKING:
+    from konductor_core.pods.coordination import Coordination
+    from konductor_core.values.kube_objects import KubePod
+
+__all__ = ["exit_code_warning", "results_warning"]
+
+POD_MESSAGE_BYTES: Final = 12 * 1024
+CONTAINER_MESSAGE_BYTES: Final = 4 * 1024
+"""The kubelet's limits for termination messages. It divides that of the pod evenly between all containers."""
+
+_DAGSTER_FAILS_POD: Final = re.compile(r'"set_exit_code_on_failure":\s*true')
+"""What `fail_pod_on_run_failure` puts into the arguments of a run's pod."""
+
+
+def exit_code_warning(pod: KubePod, wanted: Coordination) -> str:
+    """Return a warning if the pod arrives by an exit code that is 0 for failed work, too. Else return nothing."""
+    needs_success = wanted.arrive_on == "success" or (wanted.arrive_on == "completion" and not wanted.is_last_try)
+    if not wanted.arrives or not needs_success:
+        return ""
+    if pod.labels.get("kubernetes_executor") == "True":
+        return (
+            "a pod of Airflow's KubernetesExecutor exits with 0 when its task fails, and so arrives: remove the "
+            "annotation that arrives, and arrive with konductor_core.airflow, or use a KubernetesPodOperator"
+        )
+    if "dagster/run-id" in pod.labels and pod.labels.get("app.kubernetes.io/component") == "run_worker":
+        commands = [" ".join(command_of(container)) for container in pod.app_containers]
+        if not any(map(_DAGSTER_FAILS_POD.search, commands)):
+            return (
+                "a pod of Dagster's run launcher exits with 0 when its run fails, and so arrives: "
+                "set fail_pod_on_run_failure in the launcher's configuration"
+            )
+    return ""
+
+
+def results_warning(injected: KubePod, wanted: Coordination) -> str:
+    """Return a warning if added containers leave a pod of Tekton less room for its results. Else return nothing."""
+    if "tekton.dev/taskRun" not in injected.labels or not wanted.adds_containers:
+        return ""
+    room = POD_MESSAGE_BYTES // (len(injected.init_containers) + len(injected.app_containers))
+    if room >= CONTAINER_MESSAGE_BYTES:
+        return ""
+    return (
+        f"the added containers cut each termination message, which carries a Tekton step's results, to {room} bytes: "
+        "pass larger results in a workspace, or call koncli in the step instead"
+    )
