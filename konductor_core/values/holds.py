@@ -21,13 +21,12 @@ def job_holder(name: str, uid: str) -> str:
 
 
 class HoldEnd(NamedTuple):
-    """The Job or the barrier that ends a hold. `uid` is the beginning of the Job's.
-
-    The key of the barrier may be a run, which counts only if the barrier is keyed.
-    """
+    """What ends a hold."""
 
     ref: ObjectRef
+    """The Job or the barrier. The barrier's key may be a run, which counts only if the barrier is keyed."""
     uid: str = ""
+    """The beginning of the Job's uid."""
 
     @classmethod
     def of(cls, holder: str, namespace: str) -> HoldEnd | None:

@@ -64,15 +64,16 @@ _OPENING: Final = frozenset({Kind.BARRIER, Kind.ONCE, Kind.WAITGROUP, Kind.GATE}
 
 
 class ObjectRef(NamedTuple):
-    """A reference to an object in a cluster, or to one key of a keyed object.
-
-    `kind` is a `Kind` for objects of Konductor, or a name such as `Pod` for others. `key` is empty, or any text.
-    """
+    """A reference to an object in a cluster, or to one key of a keyed object."""
 
     kind: str
+    """A `Kind` for objects of Konductor, or a name such as `Pod` for others."""
     namespace: str
+    """The object's namespace."""
     name: str
+    """The object's name."""
     key: str = ""
+    """The key, which is any text; empty for the whole object."""
 
     def __str__(self) -> str:
         """Return `team-a/semaphore/x`."""

@@ -77,6 +77,33 @@ class KubeObject:
         """The reference to the owner that controls it, or an empty one."""
         return next((owner for owner in self.owners if owner.get("controller")), {})
 
+    def is_outdated(self, observed: object) -> bool:
+        """Tell if an `observedGeneration` is before the present generation. Some operators write the number as text."""
+        try:
+            return int(str(observed)) < int(self.metadata.get("generation") or 0)
+        except ValueError:
+            return False
+
+    @property
+    def is_observed(self) -> bool:
+        """True if the status of a workload is about its present spec."""
+        return not self.is_outdated(self.count("observedGeneration"))
+
+    @property
+    def replicas(self) -> int:
+        """The number of pods that a Deployment or a StatefulSet is to have."""
+        replicas = self.spec.get("replicas")
+        return 1 if replicas is None else int(replicas)
+
+    def count(self, name: str) -> int:
+        """Return a number of the status. The API leaves out those that are 0."""
+        return int(self.status.get(name) or 0)
+
+    def selects(self, labels: Json) -> bool:
+        """Tell if a Service selects the pods with these labels. Without a selector it selects none."""
+        selector = mapping(self.spec, "selector", "spec.")
+        return bool(selector) and all(labels.get(name) == value for name, value in selector.items())
+
     def ref(self, kind: str) -> ObjectRef:
         """Return the reference to it. Raises `KeyError` without a name or a namespace, so that a watch skips it."""
         return ObjectRef(kind, self.metadata["namespace"], self.metadata["name"])

@@ -24,6 +24,21 @@ def last_held_ms(score: int) -> int:
     return abs(score)
 
 
+def deferred_stop(token: int) -> str:
+    """Return what a mutex's `latest` has for an outdated lease that is not asked to stop yet."""
+    return f"0{token}"
+
+
+def latest_possible_ms(time_ms: int) -> int:
+    """Return the end of the time of a request. Kubernetes has only seconds, so a whole one stands for all of it."""
+    return time_ms if time_ms % 1000 else time_ms + 999
+
+
+def exact_ms(time_ms: int) -> int:
+    """Return a time of a request that is not taken for a whole second."""
+    return time_ms if time_ms % 1000 else time_ms + 1
+
+
 def deployment_of(pod: str) -> str:
     """Return the Deployment that a pod's name shows, such as `shop` for `shop-7d9c5b8f64-x7k2p`, or nothing."""
     match = _DEPLOYED.fullmatch(pod)
@@ -99,7 +114,7 @@ def unready_node(obstacle: str) -> str:
 
 def blames(reason: str | None, participant: str) -> bool:
     """Tell if the stored reason of a failed barrier or wait group names the failure of this participant."""
-    return f"{participant} has failed" in (reason or "")
+    return any(f"{participant} {outcome}" in (reason or "") for outcome in ("has failed", "was superseded"))
 
 
 def is_by_resource(detail: str | None) -> bool:

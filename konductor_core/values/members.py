@@ -7,16 +7,29 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 if TYPE_CHECKING:
     from konductor_core.values.process import Owner
 
-__all__ = ["HOLD_ROLE", "JOB_STAMP", "MEMBERS_LIMIT", "JobStamp", "PodRole", "Sharing", "member_name", "split_member"]
+__all__ = [
+    "HOLD_ROLE",
+    "JOB_STAMP",
+    "MEMBERS_LIMIT",
+    "RESTARTS_ALWAYS",
+    "JobStamp",
+    "PodRole",
+    "Sharing",
+    "member_name",
+    "split_member",
+]
 
 MEMBERS_LIMIT: Final = 1_000
 """The most pods and clients of one lease. `lua/lib/member_lists.lua` has the same."""
 
 JOB_STAMP: Final = "KONDUCTOR_JOB_STAMP"
-"""The variable in which the pod of a Job has its `JobStamp`."""
+"""The variable in which the pod of a Job or task has its `JobStamp`."""
 
 HOLD_ROLE: Final = "KONDUCTOR_HOLD_ROLE"
 """The variable in which the acquire container of a hold's pod has its `PodRole`."""
+
+RESTARTS_ALWAYS: Final = "KONDUCTOR_RESTARTS_ALWAYS"
+"""Set in the acquire container of a pod that never ends. A final loss at a mutex would keep it down for good."""
 
 
 def member_name(owner: Owner, client: str = "") -> str:
@@ -40,18 +53,24 @@ class Sharing(Protocol):
 
 
 class JobStamp(NamedTuple):
-    """A Job, as `onConflict` and holds see it.
+    """A Job, as `onConflict` and holds see it; or a task: the pods without a Job that share a run and an arrival ID.
 
     `time_ms` is its scheduled time, else its creation; with 0 it is unknown, and with None that of the request counts.
-    `rerun_ms` is its creation if `koncli rerun` has made it, else 0.
+    `rerun_ms` is its creation if `koncli rerun` has made it, else 0. If a loss `is_final`, the pod that has
+    learnt of it does not compete again.
     """
 
     uid: str = ""
     time_ms: int | None = None
     rerun_ms: int = 0
+    is_final: bool = False
 
     def __str__(self) -> str:
         return f"{self.uid} {self.time_ms} {self.rerun_ms}"
+
+    def for_annotations(self, pod_uid: str, *, is_final: bool = True) -> JobStamp:
+        """Return the stamp with which a pod's annotations acquire. A pod without one competes for itself."""
+        return self._replace(uid=self.uid or pod_uid, is_final=is_final)
 
     @classmethod
     def parse(cls, text: str | None) -> JobStamp:

@@ -13,6 +13,7 @@ from konductor_core.pods.annotations import (
     ARRIVES,
     KEEPER,
     LEASE_LOST,
+    MAX_HOLD_EXCEEDED,
     POOL,
     PREFIX,
     STOPPED,
@@ -30,10 +31,22 @@ if TYPE_CHECKING:
 
     from konductor_core.check.steps import Step
 
-__all__ = ["UNKNOWN", "ArrivalTarget", "Attempt", "Exit", "called", "coordination", "exit_of", "is_superseded"]
+__all__ = [
+    "UNKNOWN",
+    "ArrivalTarget",
+    "Attempt",
+    "Exit",
+    "called",
+    "coordination",
+    "exit_of",
+    "is_superseded",
+    "main_phase",
+]
 
 UNKNOWN: Final = "*"
 """The arrival ID of a command that takes it from a variable, or has none."""
+_STOP_REQUESTS: Final = frozenset({SUPERSEDED, MAX_HOLD_EXCEEDED})
+"""The reasons for which Konductor stops a pod that still has its leases."""
 MESSAGE_LENGTH: Final = 600
 COMMAND_LENGTH: Final = 65_536
 """The longest command, in characters, that is searched for calls of koncli."""
@@ -59,10 +72,16 @@ class Exit(NamedTuple):
     reason: str = ""
     message: str = ""
 
+    @property
+    def ends_wait(self) -> bool:
+        """True if one of Konductor's containers has given up its wait."""
+        codes = {WaitTimeout.exit_code, Failed.exit_code, Superseded.exit_code}
+        return self.container.startswith("konductor-") and self.code in codes
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
-    """A pod that arrives somewhere.
+    """A pod that arrives somewhere, or that Konductor has ended.
 
     `work` and `is_pool` are what the webhook has found; a pod of an earlier release has no `work`. `phase` is that of
     its main containers, and `finished` is true once they were seen ended with nothing stopping them. `stopped` says
@@ -89,6 +108,7 @@ class Attempt:
     work: str = ""
     is_pool: bool = False
     given: str = ""
+    is_last_try: bool = True
     restarts: bool = False
     stops_on_loss: bool = False
     phase: str = ""
@@ -99,6 +119,7 @@ class Attempt:
     exit: Exit = field(default_factory=Exit)
     created_ms: int = 0
     ended_ms: int = 0
+    deleted_ms: int = field(default=0, compare=False)
     gone: bool = False
 
     @property
@@ -115,6 +136,16 @@ class Attempt:
     def is_over(self) -> bool:
         """True if it has ended or was deleted."""
         return (self.ended and not self.awaits_keeper) or self.gone
+
+    @property
+    def is_gone_unstarted(self) -> bool:
+        """True if it was deleted before it started. An unscheduled pod vanishes without a final phase."""
+        return self.gone and self.phase == "Pending"
+
+    @property
+    def over_ms(self) -> int:
+        """The time of its end, or of its deletion before its start; its creation if that deletion has no time."""
+        return (self.deleted_ms or self.created_ms) if self.is_gone_unstarted else self.ended_ms
 
     @property
     def is_template(self) -> bool:
@@ -137,21 +168,36 @@ class Attempt:
         return self.lost_lease and self.phase != "Failed"
 
     @property
+    def is_superseded(self) -> bool:
+        """True if `onConflict` has ended the acquire of its annotations, or the work after it."""
+        return _is_superseded(self.stopped, self.exit)
+
+    @property
+    def is_ended_by_konductor(self) -> bool:
+        """True if it was superseded, or stopped after the loss of a lease. Its Job's status does not show that."""
+        return self.lost_lease or self.is_superseded
+
+    @property
+    def has_failed_by_itself(self) -> bool:
+        """True if it has failed or lost a lease, and was neither superseded nor deleted by others."""
+        return not self.is_superseded and (self.lost_lease or (self.finished and self.phase == "Failed"))
+
+    @property
     def why(self) -> str:
         """The cause of its failure: `container main exited with code 137 (OOMKilled)`. Empty if none is known."""
         container, code, reason, _ = self.exit
         exited = f"container {container} exited with code {code}" + ("" if reason in {"", "Error"} else f" ({reason})")
-        stopped = LEASE_LOST if self.lost_lease and self.stopped != SUPERSEDED else self.stopped
+        stopped = LEASE_LOST if self.lost_lease and self.stopped not in _STOP_REQUESTS else self.stopped
         return ", ".join(filter(None, (stopped and f"the pod was stopped ({stopped})", container and exited)))
 
-    def failed_waits(self, *, is_past_deadline: bool = False) -> list[str]:
+    def failed_waits(self, *, is_cut_short: bool = False) -> list[str]:
         """Return the objects in whose wait it may have failed, with its run. Only a closed one can have been that."""
         container, code, _, message = self.exit
         is_own, has_given_up = container.startswith("konductor-"), code in {WaitTimeout.exit_code, Failed.exit_code}
         if has_given_up and is_own and (named := legacy.object_in(message)):
             return [named]
         waits: tuple[str, ...] = ()
-        if is_past_deadline or self.stopped in {"DeadlineExceeded", "WaitFailed", "WaitTimedOut"}:
+        if is_cut_short or self.stopped in {"DeadlineExceeded", "WaitFailed", "WaitTimedOut"}:
             waits = self.awaited if is_own or not container else ()
         elif has_given_up:
             waits = self.awaited if is_own else self.called_waits
@@ -169,6 +215,8 @@ class Attempt:
     def after(self, before: Attempt) -> Attempt:
         """Return what is known of a pod that was seen `before`: no later deletion changes how it has ended."""
         latest = self if self.exit.code else replace(self, exit=before.exit)
+        if self.stopped and before.exit.ends_wait and self.exit.container == before.exit.container:
+            latest = replace(self, exit=before.exit, targets=before.targets)  # the deletion has hit a restart
         if before.finished or (before.ended and not self.ended):
             latest = replace(before, gone=self.gone)
         awaits_keeper = self.awaits_keeper and before.awaits_keeper
@@ -176,7 +224,13 @@ class Attempt:
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Attempt | None:
-        """Return the attempt that a pod of the API is; None if it arrives nowhere, or has invalid annotations."""
+        """Return the attempt that a pod of the API is; None unless it arrives somewhere or Konductor has ended it."""
+        pod = cls.read(body)
+        return pod if pod and (pod.targets or pod.is_ended_by_konductor) else None
+
+    @classmethod
+    def read(cls, body: Mapping[str, Any]) -> Attempt | None:
+        """Return any pod of the API as an attempt; None if it is not coordinated, or has invalid annotations."""
         pod = KubePod(body)
         annotations = pod.annotations
         try:
@@ -184,11 +238,11 @@ class Attempt:
         except InvalidInput:
             return None
         targets = _targets(asked, pod)
-        if not targets or not asked.inject:
+        if not asked.inject:
             return None
-        if is_superseded(pod):  # it has not done its work, so not even its end counts
+        if is_superseded(pod) or not asked.is_last_try:  # its failure does not complete its work
             targets = tuple(each._replace(on="success") if each.on == "completion" else each for each in targets)
-        phase = _main_phase(pod, asked.main_containers)
+        phase = main_phase(pod, asked.main_containers)
         ended = phase in ENDED_PHASES
         return cls(
             namespace=pod.namespace,
@@ -205,17 +259,19 @@ class Attempt:
             index=pod.index,
             work=annotations.get(WORK, ""),
             is_pool=POOL in annotations,
+            is_last_try=asked.is_last_try,
             given=asked.arrival_id,
             restarts=pod.spec.get("restartPolicy") == "Always",
             stops_on_loss=asked.on_lost != "continue" or STOPPED in annotations,
             phase=phase,
             finished=ended and not pod.is_interrupted,
-            stopped=SUPERSEDED if annotations.get(STOPPED) == SUPERSEDED else _stopped(pod),
+            stopped=annotations[STOPPED] if annotations.get(STOPPED) in _STOP_REQUESTS else _stopped(pod),
             lost_lease=STOPPED in annotations or _has_signalled(pod),
             awaits_keeper=asked.on_lost == "signal" and not pod.has_ended,
             exit=exit_of(pod),
             created_ms=pod.created_ms,
             ended_ms=_ended_ms(pod, asked.main_containers) if ended else 0,
+            deleted_ms=_deleted_ms(pod),
         )
 
 
@@ -260,7 +316,7 @@ def _called(words: tuple[str, ...], namespace: str) -> tuple[Step, ...]:
     )
 
 
-def _main_phase(pod: KubePod, names: Sequence[str]) -> str:
+def main_phase(pod: KubePod, names: Sequence[str]) -> str:
     """Return the phase that a pod would have with only these containers; its own if it lacks one of them."""
     containers = [container for container in pod.app_containers if container.get("name") in names]
     if not names or len(containers) < len(set(names)) or (pod.phase == "Failed" and pod.status.get("reason")):
@@ -303,8 +359,17 @@ def exit_of(pod: KubePod) -> Exit:
 
 def is_superseded(pod: KubePod) -> bool:
     """Tell if `onConflict` has ended the acquire of a pod's annotations, or the work after it."""
-    is_deleted = pod.annotations.get(STOPPED) == SUPERSEDED
-    return is_deleted or exit_of(pod)[:2] == (ACQUIRER, Superseded.exit_code)
+    return _is_superseded(pod.annotations.get(STOPPED, ""), exit_of(pod))
+
+
+def _is_superseded(stopped: str, end: Exit) -> bool:
+    return stopped == SUPERSEDED or end[:2] == (ACQUIRER, Superseded.exit_code)
+
+
+def _deleted_ms(pod: KubePod) -> int:
+    """Return when the deletion of a pod was requested, or 0. Its timestamp is the end of the grace period."""
+    grace_ms = int(pod.metadata.get("deletionGracePeriodSeconds") or 0) * 1000
+    return max(0, moment_ms(pod.metadata.get("deletionTimestamp")) - grace_ms)
 
 
 def _ended_ms(pod: KubePod, names: Sequence[str]) -> int:

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.pods.annotations import LEASE_LOST, SUPERSEDED
-from konductor_core.values.durations import SECOND
+from konductor_core.pods.annotations import LEASE_LOST, MAX_HOLD_EXCEEDED, SUPERSEDED
+from konductor_core.values.durations import SECOND, to_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
-    from konductor_core.models import MutexStatus, PermitStatus
+    from konductor_core.models import PermitStatus
     from konductor_core.values.holds import HoldEnd
     from konductor_core.work.jobs import Job
     from konductor_core.work.pods import Pod
@@ -24,11 +24,12 @@ class Stop(NamedTuple):
     """The decision to delete a pod.
 
     A pod that `is_marked` first gets the reason as its annotation `stopped`. Its app may exit with 0 on SIGTERM, and
-    its Job would take that for a success.
+    its Job would take that for a success. A `cause` continues a sentence that begins with the pod.
     """
 
     reason: str
     is_marked: bool
+    cause: str = ""
 
 
 def stop_after_loss(pod: Pod) -> Stop | None:
@@ -37,18 +38,26 @@ def stop_after_loss(pod: Pod) -> Stop | None:
     # A keeper that has restarted may know of no lease: the reboot of a node empties its volume.
     is_unsignalled = containers.app_runs and (containers.keeper_has_restarted or not containers.keeper_runs)
     if on_lost == "delete-pod" or (on_lost == "signal" and (pod.restarts or is_unsignalled)):
-        return Stop(LEASE_LOST, is_marked=pod.attempt is not None)
+        return Stop(LEASE_LOST, is_marked=True)
     return None
 
 
-def stop_if_superseded(pod: Pod, mutex: MutexStatus, on_conflict: str) -> Stop | None:
-    """Decide about a pod that may hold a mutex. A program that locks the mutex by itself also stops by itself.
+def stop_if_asked(pod: Pod, status: PermitStatus, spec: Mapping[str, object]) -> Stop | None:
+    """Decide about a pod that `Replace` or `maxHold` may have asked to stop. A program that acquires stops by itself.
 
-    In a cluster, `on_conflict` must be that of the custom resource: any pod of the namespace can write to Redis.
+    In a cluster, `spec` must be that of the custom resource: any pod of the namespace can write to Redis.
     """
-    is_asked_to_stop = any(lease.superseded_by for lease in mutex.holders)
-    if pod.is_active and on_conflict == "Replace" and is_asked_to_stop and held_by(pod, [mutex]):
-        return Stop(SUPERSEDED, is_marked=True)
+    if not pod.is_active or status.ref not in pod.acquires:
+        return None
+    name = status.ref.relative_to(pod.key.namespace)
+    for lease in status.holders:
+        if not any(user.uid == pod.uid for user in lease.users):
+            continue
+        if lease.superseded_by and spec.get("onConflict") == "Replace":
+            return Stop(SUPERSEDED, is_marked=True, cause=f"is superseded at {name} by {lease.superseded_by}")
+        if lease.overdue_ms and status.max_hold_ms and spec.get("maxHold"):
+            cause = f"is past the maxHold of {name}, which is {to_text(status.max_hold_ms)}"
+            return Stop(MAX_HOLD_EXCEEDED, is_marked=True, cause=cause)
     return None
 
 

@@ -18,7 +18,16 @@ if TYPE_CHECKING:
     from konductor_core.work.attempts import Attempt
     from konductor_core.work.jobs import Job
 
-__all__ = ["REPLACEMENT_MS", "Outcome", "has_ended", "outcome_of", "replaceable_until"]
+__all__ = [
+    "REPLACEMENT_MS",
+    "Outcome",
+    "fatal_waits",
+    "has_ended",
+    "is_job_superseded",
+    "outcome_of",
+    "real_successes",
+    "replaceable_until",
+]
 
 REPLACEMENT_MS: Final = 10 * SECOND
 """The time in which a new Job may take the place of a deleted one, or of a failed one that has a controller."""
@@ -60,3 +69,47 @@ def replaceable_until(job: Job) -> float:
     if job.is_deleted or (job.outcome == "Failed" and job.is_controlled):
         return job.ended_ms + REPLACEMENT_MS if job.ended_ms else float("inf")
     return 0
+
+
+def real_successes(job: Job, pods: Sequence[Attempt]) -> int:
+    """Return the successes in a Job's status without those that may be pods which Konductor has stopped."""
+    proven = {pod.index or pod.uid for pod in pods if pod.has_succeeded}
+    doubted = set()
+    for pod in pods:
+        if pod.is_false_success and (not pod.index or job.counts((), pod.index)):
+            doubted.add(pod.index or pod.uid)
+    return min(job.succeeded, max(job.succeeded - len(doubted - proven), len(proven)))
+
+
+def is_job_superseded(job: Job, pods: Sequence[Attempt]) -> bool:
+    """Tell if a pod of a Job was superseded, and no pod that began after that has failed by itself.
+
+    The pods that the Job then stops or never makes share that outcome. An earlier failure no longer matters, unless it
+    has used up the retries of its index.
+    """
+    losers = [pod for pod in pods if pod.is_superseded]
+    if not losers:
+        return False
+    lost_ms = max(max(pod.ended_ms, pod.created_ms + 1) for pod in losers)
+    indexes = {pod.index for pod in losers}
+    for pod in pods:
+        is_decisive = pod.created_ms >= lost_ms or (job.has_failed(pod.index) and pod.index not in indexes)
+        if is_decisive and pod.has_failed_by_itself and not pod.exit.ends_wait:
+            return False
+    return True
+
+
+def fatal_waits(pods: Sequence[Attempt]) -> tuple[str, ...]:
+    """Return the objects in whose waits pods may have failed or been deleted.
+
+    Return none if a pod has failed in another way, and was not retried.
+    """
+    newest = {pod.index: pod for pod in sorted(pods, key=lambda pod: pod.created_ms)}
+    waits = set()
+    for pod in pods:
+        own = pod.failed_waits(is_cut_short=not pod.has_failed_by_itself)
+        is_retried = newest[pod.index].created_ms >= max(pod.ended_ms, pod.created_ms + 1)
+        if not own and pod.has_failed_by_itself and not is_retried:
+            return ()
+        waits.update(own)
+    return tuple(sorted(waits))

@@ -7,9 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.errors import Superseded
 from konductor_core.models.failures import Failure
-from konductor_core.pods.annotations import ACQUIRER, SUPERSEDED
 from konductor_core.values.participants import Participant, participant_of
 from konductor_core.work.attempts import UNKNOWN, Exit
 from konductor_core.work.jobs import is_within
@@ -145,24 +143,27 @@ class EntryGroup:
             id=participant.id,
             name=participant.name,
             reason=pod.why or "the pod has failed",
-            at_ms=pod.ended_ms,
+            at_ms=pod.over_ms,
             pod=pod.name if has_logs or job is None else "",
             container=pod.exit.container,
             exit_code=pod.exit.code,
-            is_superseded=pod.stopped == SUPERSEDED or pod.exit[:2] == (ACQUIRER, Superseded.exit_code),
-            waited_for=" ".join(pod.failed_waits(is_past_deadline=bool(job and job.reason == "DeadlineExceeded"))),
+            is_superseded=pod.is_superseded,
+            has_tries_left=not pod.is_last_try,
+            waited_for=" ".join(pod.failed_waits(is_cut_short=bool(job and job.reason == "DeadlineExceeded"))),
             locks=" ".join(pod.locks),
             hold=pod.hold,
             step=(pod.work or job.work) if job else (pod.given or pod.work),
         )
         if job is None:
-            return failure
+            if pod.is_gone_unstarted:
+                failure = replace(failure, reason=f"{pod.why or 'the pod was deleted'} before it started")
+            return replace(failure, is_pod_gone=pod.gone)
         return replace(
             failure,
             reason=", ".join(filter(None, (pod.why, _ending(job, pod)))),
             at_ms=job.ended_ms or pod.ended_ms or job.created_ms,
             short_reason=pod.why if job.outcome == "Failed" and not pod.is_false_success else "",
-            lost=lost,
+            lost=lost if pod.is_last_try else 0,
             job=job.name,
             job_state="deleted" if job.gone else "complete" if job.outcome == "Complete" else "",
             job_time_ms=job.time_ms,

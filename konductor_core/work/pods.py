@@ -9,12 +9,13 @@ from konductor_core.check.commands import unseen
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER
 from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.tools import exit_code_warning
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of
 from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.origins import Origin, arrival_at
-from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of
+from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, main_phase
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -93,8 +94,10 @@ def _runs(container: Json) -> bool:
 class Pod:
     """The parts of a pod that the controller uses, with Konductor's annotations only.
 
-    It is an `attempt` if it arrives somewhere. `gates` are its scheduling gates, and `node` is empty until it
-    is scheduled. `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
+    It is an `attempt` if it arrives somewhere, or if Konductor has ended it.
+
+    `gates` are its scheduling gates, and `node` is empty until it is scheduled.
+    `connected_ms` is when a pod was created that has the connection of its namespace, or 0 for any
     other. `labelled` is true if the webhook has changed the pod, and false if a release before the label has.
     """
 
@@ -121,6 +124,9 @@ class Pod:
     role: PodRole = field(default_factory=PodRole)
     unschedulable: str = ""
     """Why the scheduler finds no node for it."""
+    exit_code_warning: str = ""
+    lingering: tuple[str, ...] = ()
+    """The containers that run on after its main containers have ended."""
 
     @property
     def ended(self) -> bool:
@@ -148,10 +154,7 @@ class Pod:
     @property
     def wanted(self) -> Coordination:
         """The pod's `coordination`; none if its annotations are malformed."""
-        try:
-            return self.coordination
-        except InvalidInput:
-            return Coordination()
+        return _wanted(self.annotations)
 
     @property
     def acquires(self) -> list[ObjectRef]:
@@ -170,13 +173,15 @@ class Pod:
     def of(cls, body: Json) -> Pod:
         """Return the pod in an answer of the API."""
         pod, attempt = KubePod(body), Attempt.of(body)
+        annotations = {name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")}
+        wanted = _wanted(annotations)
         return cls(
             key=pod.ref("Pod"),
             uid=pod.uid,
             version=pod.version,
             phase=pod.phase,
             deleting=pod.is_deleting,
-            annotations={name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")},
+            annotations=annotations,
             job=pod.controlling_job.name,
             job_uid=pod.controlling_job.uid,
             gates=tuple(gate["name"] for gate in pod.spec.get("schedulingGates") or []),
@@ -188,12 +193,27 @@ class Pod:
             restarts=pod.may_restart,
             containers=Containers.of(pod),
             attempt=attempt,
-            origin=_origin(pod, attempt),
+            origin=_origin(pod, attempt)._replace(run=wanted.run),
             failed_wait=_failed_wait(pod),
             stamp=JobStamp.parse(_of_acquirer(pod, JOB_STAMP)),
             role=PodRole.parse(_of_acquirer(pod, HOLD_ROLE)),
             unschedulable=_unschedulable(pod),
+            exit_code_warning=exit_code_warning(pod, wanted),
+            lingering=_lingering(pod, wanted),
         )
+
+
+def _wanted(annotations: Mapping[str, str]) -> Coordination:
+    try:
+        return coordination(tuple(annotations.items()))
+    except InvalidInput:
+        return Coordination()
+
+
+def _lingering(pod: KubePod, wanted: Coordination) -> tuple[str, ...]:
+    if pod.has_ended or main_phase(pod, wanted.main_containers) not in ENDED_PHASES:
+        return ()
+    return tuple(container["name"] for container in pod.app_statuses if _runs(container))
 
 
 def _unschedulable(pod: KubePod) -> str:

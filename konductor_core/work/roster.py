@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import chain, islice
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,7 +16,7 @@ from konductor_core.flows.maintenance.upkeep import EXPECTED, Expected, Repeat
 from konductor_core.values.durations import SECOND
 from konductor_core.values.participants import Participant
 from konductor_core.work.attempts import UNKNOWN
-from konductor_core.work.outcomes import Outcome, has_ended, outcome_of
+from konductor_core.work.outcomes import Outcome, fatal_waits, has_ended, is_job_superseded, outcome_of
 from konductor_core.work.participants import Entry, EntryGroup
 
 if TYPE_CHECKING:
@@ -102,7 +103,8 @@ class _Count:
         self.roster = Roster()
         self._group, self._job, self._times = group, group.job, times
         self._pods = [entry.pod for entry in group.pods]
-        self._on_completion = group.arrives_on_completion
+        self._is_superseded = self._job is not None and is_job_superseded(self._job, self._pods)
+        self._on_completion = group.arrives_on_completion and not self._is_superseded
         self._has_ended = self._job is not None and has_ended(self._job, self._pods, times.now_ms)
         self._is_unsettled = self._has_ended and group.model.pod.job_uid not in settled
         self._began_in_cycle = group.created_ms >= times.cycle_ms // SECOND * SECOND
@@ -114,12 +116,16 @@ class _Count:
         if not self._is_in_epoch():
             self.roster = Roster(done=self.roster.done, left=self.roster.left)
 
+    @cached_property
+    def _fatal_waits(self) -> tuple[str, ...]:
+        return fatal_waits(self._pods or [self._group.model.pod])
+
     def _is_in_epoch(self) -> bool:
         """Tell if it has not ended before the epoch began. Kubernetes has the start of that in seconds."""
         job, epoch_ms = self._job, self._times.epoch_ms
         if job is not None and job.is_deleted and job.created_ms < epoch_ms:
             epoch_ms += SECOND
-        return not 0 < (job or self._group.model.pod).ended_ms < epoch_ms
+        return not 0 < (job.ended_ms if job else self._group.model.pod.over_ms) < epoch_ms
 
     def _outcome(self, entries: list[Entry]) -> Outcome:
         """Decide about the participant of these pods, and note those of them that arrive or have left."""
@@ -144,7 +150,8 @@ class _Count:
             elif outcome is Outcome.FAILED and self._on_completion and is_over:
                 roster.done.append(self._ended(last))
             elif outcome is Outcome.FAILED and not self._on_completion:
-                failed += [last] if job or (last.pod.ended and not last.pod.restarts) else []
+                is_end_known = last.pod.ended or last.pod.is_gone_unstarted
+                failed += [last] if job or (is_end_known and not last.pod.restarts) else []
             elif job or not is_over:
                 running.append(last)
         succeeded = len(roster.done)
@@ -193,7 +200,8 @@ class _Count:
             return
         owed = job.size - succeeded
         if owed > 0 and not self._on_completion:
-            cause = min(others or [model], key=_causes_first).pod
+            causes = [entry for entry in others if entry.pod.is_superseded == self._is_superseded]
+            cause = min(causes or others or [model], key=_causes_first).pod
             self._list_failure(cause if others else group.stand_in(), participant, owed, job.size)
         due = max(job.size, succeeded) if self._on_completion else succeeded
         if due <= len(roster.done) or not model.is_by_controller or not self._began_in_cycle:
@@ -243,8 +251,14 @@ class _Count:
         job = self._job
         if job is None or job.outcome != "Complete" or self._began_in_cycle or pod.is_false_success:
             failure = self._group.failure(pod, participant, lost)
+            if self._is_superseded:
+                failure = replace(failure, is_superseded=True)
             owes, is_final = (owes, not job.is_controlled) if job else (0, True)
-            self.roster.expected[participant.id] = Expected(participant.id, participant.name, failure, owes, is_final)
+            if failure.has_tries_left:  # the next try may still bring its arrivals
+                owes, is_final = 0, False
+            self.roster.expected[participant.id] = Expected(
+                participant.id, participant.name, failure, owes, is_final, fatal_waits=self._fatal_waits
+            )
 
     def _list_unconfirmed(self, participant: Participant, lost: int, owes: int) -> None:
         """List work that the Job counts as done, and whose pods nobody has seen. It fails no object."""

@@ -47,7 +47,7 @@ _LATER_FIELDS: Final = {
 }
 OPTIONAL: Final = "optional"
 """The key of the data with the fields that 0.2.0 would refuse in `MORE`. Readers ignore unknown ones here."""
-_OPTIONAL_FIELDS: Final = ("hold", "locks", "time_ms")
+_OPTIONAL_FIELDS: Final = ("hold", "locks", "time_ms", "is_last_try", "deleted_ms")
 MAX_TEMPLATES: Final = 100
 
 
@@ -104,13 +104,14 @@ def _pop_optional(fields: dict[str, Any]) -> dict[str, Any]:
 
 def _with_optional(deleted: Attempt | Job, optional: dict[str, Any]) -> Attempt | Job:
     if isinstance(deleted, Attempt):
-        return _with_locks(deleted, optional)
-    templates = tuple(map(_with_locks, deleted.templates, optional["templates"]))
+        return _with_pod_fields(deleted, optional)
+    templates = tuple(map(_with_pod_fields, deleted.templates, optional["templates"]))
     return replace(deleted, time_ms=optional["time_ms"], templates=templates)
 
 
-def _with_locks(pod: Attempt, optional: dict[str, Any]) -> Attempt:
-    return replace(pod, hold=optional["hold"], locks=tuple(optional["locks"]))
+def _with_pod_fields(pod: Attempt, optional: dict[str, Any]) -> Attempt:
+    pod = replace(pod, **_pop_optional(dict(optional)))
+    return replace(pod, locks=tuple(pod.locks))
 
 
 def _fields_of(pod: Attempt) -> dict[str, Any]:

@@ -39,7 +39,7 @@ STUCK = replace(pod(), containers=Containers(stuck="app"))
 @pytest.mark.parametrize("arrives", [{}, {"arrive_barrier": "b"}])
 def test_a_loss_deletes_a_pod_that_nothing_else_would_stop(containers, restarts, deleted_with, on_lost, arrives):
     loser = replace(pod(on_lost=on_lost, **arrives), containers=containers, restarts=restarts)
-    expected = Stop("LeaseLost", is_marked=bool(arrives)) if on_lost in deleted_with else None
+    expected = Stop("LeaseLost", is_marked=True) if on_lost in deleted_with else None
     assert decisions.stop_after_loss(loser) == expected
 
 
@@ -58,8 +58,8 @@ def test_a_loss_deletes_a_pod_that_nothing_else_would_stop(containers, restarts,
 )
 def test_replace_deletes_the_holder_whose_annotations_name_the_mutex(holder, winner, on_conflict, is_deleted):
     status = permits(Kind.MUTEX, "m", (lease("p", pod="p", uid="u", superseded_by=winner),))
-    expected = Stop("Superseded", is_marked=True) if is_deleted else None
-    assert decisions.stop_if_superseded(holder, status, on_conflict) == expected
+    expected = Stop("Superseded", is_marked=True, cause="is superseded at mutex/m by new") if is_deleted else None
+    assert decisions.stop_if_asked(holder, status, {"onConflict": on_conflict}) == expected
 
 
 @pytest.mark.parametrize(

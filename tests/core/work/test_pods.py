@@ -195,7 +195,7 @@ WAITER = "konductor-wait-barrier-a"
 
 
 @pytest.mark.parametrize(
-    "ending, is_past_deadline, waits",
+    "ending, is_cut_short, waits",
     [
         ({"exit": Exit(WAITER, 6, "Error", "barrier/a/monday has failed: timeout")}, False, ["barrier/a/monday"]),
         ({"exit": Exit("konductor-acquire", 3, "Error", "timed out on mutex/m: held")}, False, ["mutex/m"]),
@@ -208,6 +208,6 @@ WAITER = "konductor-wait-barrier-a"
         ({"exit": Exit("main", 7)}, False, []),
     ],
 )
-def test_a_pod_has_failed_in_a_wait_if_that_gave_up_or_outlasted_a_deadline(ending, is_past_deadline, waits):
+def test_a_pod_has_failed_in_a_wait_if_that_gave_up_or_outlasted_a_deadline(ending, is_cut_short, waits):
     attempt = replace(read(), awaited=("barrier/a",), called_waits=("gate/g",), run="monday", **ending)
-    assert attempt.failed_waits(is_past_deadline=is_past_deadline) == waits
+    assert attempt.failed_waits(is_cut_short=is_cut_short) == waits

@@ -52,7 +52,7 @@ class Blocked:
     async def _tell(self, target: ObjectRef) -> None:
         """Write an Event about the object, unless it has one on these failures."""
         resource, status = self._view.resource(target.parent), await self._store.glance(target)
-        failures = [each for each in graph.failures(status) if each.lost]
+        failures = [each for each in graph.failures(status) if each.lost and each.needs_action]
         identity = f"{target} {sorted({(each.job, each.at_ms) for each in failures})}"
         if resource is None or not failures or self._told.get(target) == identity:
             return

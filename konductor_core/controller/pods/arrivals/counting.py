@@ -18,12 +18,14 @@ from konductor_core.explain.live.graph import failures
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.opening import barriers
 from konductor_core.kube_client import ApiError
+from konductor_core.models import BarrierStatus, Failure, WaitGroupStatus
 from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.participants import Participant
 from konductor_core.work import tombstones
 from konductor_core.work.outcomes import replaceable_until
 from konductor_core.work.roster import Times, roster, work_of
+from konductor_core.work.superseded import are_superseded, with_followers
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
@@ -71,6 +73,7 @@ class Arrivals:
         self._withdrawn: defaultdict[str, set[str]] = defaultdict(set)
         """The objects at which a stopped pod has lost its own arrival. It gets that back if its Job counts it."""
         self._repeats: dict[ObjectRef, set[upkeep.Repeat]] = {}
+        self._failures: dict[ObjectRef, list[Failure]] = {}
         self._arrived_work: defaultdict[ObjectRef, dict[str, int]] = defaultdict(dict)
         """When the work ended for which this replica has arrived at each object, in ms since 1970."""
         self._by_status: defaultdict[ObjectRef, set[str]] = defaultdict(set)
@@ -112,7 +115,8 @@ class Arrivals:
         """Report again in a new epoch, and where failures may keep the object from opening."""
         if key.kind not in ARRIVES:
             return
-        if failures(status) or key in self._blocked:
+        is_superseded = isinstance(status, BarrierStatus | WaitGroupStatus) and status.is_superseded
+        if failures(status) or is_superseded or key in self._blocked:
             self._add(key)
         if status is None:
             self._seen_epochs.pop(key, None)
@@ -179,6 +183,7 @@ class Arrivals:
         self._absent_since.pop(place, None)
         if not pods:
             self._listed_at.pop(place, None)
+            self._failures.pop(place, None)
             self._forget(place)
             self._epochs.forget(place)
             self._queue.forget(place)
@@ -195,12 +200,17 @@ class Arrivals:
 
     async def _report(self, place: ObjectRef, parent: upkeep.Epoch, pods: list[tuple[Attempt, ArrivalTarget]]) -> float:
         """Return the seconds until the rest may be reported, or 0. Raises `NotFound`, `InvalidInput`."""
+        # Before any call: a Job that is newer than its pods would hide that Konductor has stopped one of them.
+        jobs = {uid: self._ledger.jobs[uid] for uid in {pod.job_uid for pod, _ in pods} & self._ledger.jobs.keys()}
         keys = keys_of(place)
         own = await self._store.run(upkeep.epoch_of(keys)) if place.key else parent
         start = await self._epochs.start(place, own, parent)
-        times = await self._times(place, start, pods)
-        found = roster(pods, self._ledger.jobs, times, self._by_status[place])
-        replaceable = [replaceable_until(job) - times.now_ms for job in self._jobs_of(pods)]
+        times = await self._times(place, start, jobs)
+        jobs = {uid: self._ledger.date_deletion(job, times.now_ms) for uid, job in jobs.items()}
+        if await self._ledger.lacks_pod_ends(jobs.values(), [pod for pod, _ in pods]):
+            return LIST_SPACING
+        found = roster(pods, jobs, times, self._by_status[place])
+        replaceable = [replaceable_until(job) - times.now_ms for job in jobs.values()]
         await self._withdraw(place, found)
         for entry in found.done:
             if entry.target.object not in self._settled[entry.pod.uid]:
@@ -212,24 +222,19 @@ class Arrivals:
         now = asyncio.get_running_loop().time()
         if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING - now) > 0:
             return pause
-        lost = await self._store.run(
-            upkeep.report(keys, found.expected.values(), found.unlisted, own.id if own else "")
-        )
+        expected = await self._store.run(with_followers(place, found.expected.values(), self._failures.get(place, ())))
+        self._failures[place] = [row.failure for row in expected if row.failure]
+        lost = await self._store.run(upkeep.report(keys, expected, found.unlisted, own.id if own else ""))
         self._listed_at[place] = now
         await self._blocked.note(place, lost or 0)
         return LIST_SPACING if max(replaceable, default=0) > 0 else 0.0
 
-    def _jobs_of(self, pods: list[tuple[Attempt, ArrivalTarget]]) -> list[Job]:
-        return [self._ledger.jobs[uid] for uid in {pod.job_uid for pod, _ in pods} & self._ledger.jobs.keys()]
-
-    async def _times(self, place: ObjectRef, start: Start, pods: list[tuple[Attempt, ArrivalTarget]]) -> Times:
+    async def _times(self, place: ObjectRef, start: Start, jobs: dict[str, Job]) -> Times:
         """Return the times of an object. Only Jobs that have ended depend on more than its epoch."""
-        if all(job.is_active for job in self._jobs_of(pods)):
+        if all(job.is_active for job in jobs.values()):
             return Times(epoch_ms=start.at_ms)
         latch = await self._store.run(upkeep.latch(keys_of(place)))
         now_ms = await self._store.now_ms(place.namespace)
-        for job in self._jobs_of(pods):
-            self._ledger.date_deletion(job, now_ms)
         return Times(now_ms, start.at_ms, max(latch.opened_ms if latch else 0, start.at_ms if start.is_reset else 0))
 
     async def _withdraw(self, place: ObjectRef, found: Roster) -> None:
@@ -311,7 +316,8 @@ class Arrivals:
         if arrived.counted and arrived.phase == "Failed" and (latch := await self._store.run(upkeep.latch(keys))):
             remedy = f"koncli {keys.kind.key} reopen {place.target} -n {place.namespace}"
             text = f"{place.id} has failed: {latch.reason}. The arrival is kept, and takes effect after: {remedy}"
-            await self._notices.tell(*subject, "NotCounted", text)
+            is_normal = await self._store.run(are_superseded(place.namespace, [place.id]))
+            await self._notices.tell(*subject, "NotCounted", text, is_normal=is_normal)
 
     async def _tell_absence(self, place: ObjectRef, pods: list[tuple[Attempt, ArrivalTarget]]) -> None:
         """Tell the pods that have succeeded, once their object has been missing for a while."""

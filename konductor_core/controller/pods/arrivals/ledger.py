@@ -13,18 +13,20 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.watches.reflector import NamespaceReflectors, Reflector
 from konductor_core.controller.watches.view import Table
 from konductor_core.kube_client import Scope
-from konductor_core.pods.annotations import ARRIVES
+from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL
 from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import JOB_UID
 from konductor_core.work import tombstones
+from konductor_core.work.attempts import Attempt
 from konductor_core.work.jobs import Job
 from konductor_core.work.tombstones import LABEL, Tombstone
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.work.attempts import ArrivalTarget, Attempt
+    from konductor_core.work.attempts import ArrivalTarget
 
 __all__ = ["Ledger", "places_of"]
 
@@ -62,6 +64,8 @@ class Ledger:
         self.is_reported: Callable[[ObjectRef], bool] | None = None
         self._job_pods: defaultdict[str, set[str]] = defaultdict(set)
         self._gone: dict[str, float] = {}
+        self._caught_up: set[str] = set()
+        """The failed Jobs of which the API had no ended pod that the watch had not shown."""
         self._namespaces: set[str] = set()
         self.living: Table[ObjectRef, Job] = Table()
         self._tombstones: Table[ObjectRef, Tombstone] = Table()
@@ -92,11 +96,17 @@ class Ledger:
         """Tell if an object is forgotten, or is a pod whose outcome Redis has had for a while.
 
         The Job of such a pod may stay active for good, as when it is suspended. Only this replica's memory lasts that
-        long, and the tombstone of a pod that its Job may take for a success although Konductor has stopped it.
+        long, and the tombstone of a pod that Konductor has ended, which its Job takes for a success or a failure.
         """
         if (pod := self.pods.items.get(uid)) is None or pod.is_template:
             return pod is None and uid not in self.jobs
-        return self._gone.get(uid, now) + KEPT < now and not pod.lost_lease and not self._is_unreported(pod)
+        return self._gone.get(uid, now) + KEPT < now and not pod.is_ended_by_konductor and not self._is_unreported(pod)
+
+    async def pods_of(self, uid: str) -> list[Attempt]:
+        """Return the known pods of the Job with this uid, or that pod. Waits until the tombstones are listed."""
+        await self._tombstone_watch.synced.wait()
+        pods = map(self.pods.items.get, self._job_pods.get(uid, {uid}))
+        return [pod for pod in pods if pod and not pod.is_template]
 
     def crowded(self) -> list[str]:
         """Return the namespaces that have reached their limit of tombstones."""
@@ -113,11 +123,34 @@ class Ledger:
             if pod.job_uid not in self.jobs:
                 self._put_job(Job.of(body) if body and body["metadata"]["uid"] == pod.job_uid else deleted)
 
-    def date_deletion(self, job: Job, now_ms: int) -> None:
-        """Note when a Job was deleted. While its namespace is being listed, a missing Job may still exist."""
-        if job.is_deleted and not job.ended_ms and self._job_watch.covers("Job", job.namespace):
+    async def lacks_pod_ends(self, jobs: Iterable[Job], pods: Sequence[Attempt]) -> bool:
+        """Tell if the watch of Jobs has shown a failure before `pods` show its cause, such as a superseded pod.
+
+        The API is asked only about failed Jobs of which no pod is known, or one has not ended.
+        """
+        for job in jobs:
+            if job.outcome != "Failed" or job.gone or job.uid in self._caught_up:
+                continue
+            own = [pod for pod in pods if pod.job_uid == job.uid and not pod.is_template]
+            if own and all(pod.is_over for pod in own):
+                continue
+            known = [self.pods.items[uid] for uid in self._job_pods.get(job.uid, ())]
+            scope = Scope("Pod", job.namespace, f"{COORDINATED_LABEL},{JOB_UID}={job.uid}")
+            listed, _ = await self._api.snapshot(scope, Attempt.of)
+            if {pod.uid for pod in listed if pod and pod.ended} - {pod.uid for pod in known if pod.ended}:
+                return True
+            self._caught_up.add(job.uid)
+            if any(pod.ended and pod not in own for pod in known):  # it has ended since `pods` were taken
+                return True
+        return False
+
+    def date_deletion(self, job: Job, now_ms: int) -> Job:
+        """Return a Job with the time of its deletion. While its namespace is listed, a missing Job may still exist."""
+        is_current = self.jobs.get(job.uid) is job
+        if is_current and job.is_deleted and not job.ended_ms and self._job_watch.covers("Job", job.namespace):
             elapsed = asyncio.get_running_loop().time() - self._gone[job.uid]
-            self.jobs[job.uid] = replace(job, ended_ms=now_ms - round(elapsed * 1000))
+            job = self.jobs[job.uid] = replace(job, ended_ms=now_ms - round(elapsed * 1000))
+        return job
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if before and before.attempt and (after is None or after.attempt is None or after.uid != before.uid):
@@ -207,9 +240,10 @@ class Ledger:
         buried = (
             () if self.is_reported else {each.deleted.uid for each in self._tombstones.items.values() if each.deleted}
         )
-        for uid in [uid for uid, since in self._gone.items() if since + kept < now and uid not in buried]:
+        due = {uid: since for uid, since in self._gone.items() if since + kept < now and uid not in buried}
+        for uid in due:
             pod = self.pods.items.get(uid)
-            if pod and self._is_needed(pod):
+            if pod and self._is_needed(pod, due):
                 continue
             if pod:
                 self._unlist(pod)
@@ -219,16 +253,22 @@ class Ledger:
                     self._job_pods.pop(pod.job_uid, None)
             if uid not in self._job_pods:
                 self.jobs.pop(uid, None)
+                self._caught_up.discard(uid)
                 del self._gone[uid]
         if deleted := {each for each in self._namespaces if each not in self._view.namespaces.items}:
             self._namespaces -= deleted - {each.namespace for each in self.places}
             self._job_watch.want("Job", self._namespaces)
 
-    def _is_needed(self, pod: Attempt) -> bool:
+    def _is_needed(self, pod: Attempt, due: Container[str]) -> bool:
         """Tell if Redis lacks news of a deleted pod, or if its Job may still count it or fail because of it."""
         job = self.jobs.get(pod.job_uid)
-        if job is not None and ((job.is_active and not pod.has_succeeded) or (pod.lost_lease and not job.gone)):
+        if job and job.is_active and not pod.has_succeeded:
             return True
+        if job and pod.is_ended_by_konductor:
+            # Only this pod shows that its Job's success is false. So it stays until the rest of the Job is forgotten.
+            rest = [self.pods.items[uid] for uid in self._job_pods[job.uid]]
+            if not job.gone or not all(other.is_ended_by_konductor and other.uid in due for other in rest):
+                return True
         return self._is_unreported(pod)
 
     def _is_unreported(self, pod: Attempt) -> bool:

@@ -1,0 +1,128 @@
+"""Superseded work is neither done nor failed. Finds what has ended because of it, for the controller and local runs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from konductor_core.errors import InvalidInput, NotFound
+from konductor_core.flows.holds import TendedHold, Verdict, judge_barrier, read_hold
+from konductor_core.flows.maintenance.upkeep import note_hold
+from konductor_core.flows.protocol.objects import resolve
+from konductor_core.flows.reading.snapshots import glance
+from konductor_core.gates.facts import FACTS, Fact
+from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.work.attempts import Attempt
+from konductor_core.work.jobs import Job
+from konductor_core.work.outcomes import fatal_waits, is_job_superseded, real_successes
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from konductor_core.flows.maintenance.upkeep import Expected
+    from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.models import Failure, Status
+    from konductor_core.values.shapes import Json
+
+__all__ = ["are_superseded", "judge_hold", "with_followers", "workload_fact"]
+
+
+def are_superseded(namespace: str, waits: Iterable[str]) -> Flow[bool]:
+    """Tell if some of these objects are closed, and each of those only because of superseded work."""
+    has_superseded = False
+    for wait in waits:
+        status = yield from _read(namespace, wait)
+        if isinstance(status, BarrierStatus | WaitGroupStatus | GateStatus) and status.is_superseded:
+            has_superseded = True
+        elif status is None or status.phase not in {"Open", "Done"}:
+            return False
+    return has_superseded
+
+
+def _read(namespace: str, wait: str) -> Flow[Status | None]:
+    """Read an object such as `barrier/x/v2`. The key may be a run, which counts only if the object is keyed."""
+    try:
+        ref = ObjectRef.parse(wait, namespace)
+        ref = yield from resolve(ref.parent, ref.key)
+        status: Status = yield from glance(ObjectKeys(namespace, Kind(ref.kind), ref.name, ref.key))
+    except (InvalidInput, NotFound):
+        return None
+    return status
+
+
+def with_followers(
+    place: ObjectRef, expected: Collection[Expected], before: Iterable[Failure] = ()
+) -> Flow[list[Expected]]:
+    """Return the participants of a barrier or wait group, with `follows_superseded` set in their failures.
+
+    A failure that needs no action in the object's list, or in that from `before` a deletion of the key, stays so. Its
+    pods, or what it waited for, may be gone by now.
+    """
+    failures = [row.failure for row in expected if row.failure]
+    if not any(failure.needs_action for failure in failures):
+        return list(expected)
+    status = yield from _read(place.namespace, place.id)
+    listed = status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
+    excused = {_identity(failure): failure for failure in (*listed, *before) if not failure.needs_action}
+    follows: dict[tuple[str, ...], bool] = {}
+    if any(failure.is_superseded for failure in failures):
+        follows[(place.id,)] = True  # else a participant that also waits here would be its own cause
+    rows = []
+    for row in expected:
+        failure = row.failure
+        if failure and failure.needs_action and (known := excused.get(_identity(failure))):
+            failure = replace(failure, is_superseded=known.is_superseded, follows_superseded=known.follows_superseded)
+        elif failure and failure.needs_action:
+            if row.fatal_waits not in follows:
+                follows[row.fatal_waits] = yield from are_superseded(place.namespace, row.fatal_waits)
+            failure = replace(failure, follows_superseded=follows[row.fatal_waits])
+        rows.append(row._replace(failure=failure))
+    return rows
+
+
+def _identity(failure: Failure) -> tuple[str, str, int]:
+    return failure.id, failure.job or failure.pod, failure.at_ms
+
+
+def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
+    """Return what a barrier means for its hold, and tell a waiting one whether the hold is superseded.
+
+    No roster may ever show that: the Jobs that would open the barrier need not have been created.
+    """
+    verdict = yield from judge_barrier(hold, barrier)
+    if verdict != "keep":
+        return verdict
+    is_superseded = False
+    for lock in tuple(hold.seen):
+        record = yield from read_hold(lock, hold.holder)
+        is_superseded |= record is not None and record.state == "superseded"
+    ref = yield from resolve(barrier.parent, barrier.key)
+    keys = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key)
+    yield from note_hold(keys, hold.holder, is_superseded=is_superseded)
+    return verdict
+
+
+def workload_fact(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[Fact]:
+    """Return the state of a Pod, a Deployment, or a Job with its `pods`. What Konductor has stopped is no success."""
+    fact = FACTS[kind](body)
+    job = Job.of(body) if kind == "Job" and pods else None
+    if job:
+        done = real_successes(job, pods)
+        fact = replace(fact, amount=done)
+        if job.outcome == "Complete" and done == job.succeeded:
+            return fact
+        if is_job_superseded(job, pods):
+            return fact.superseded()
+        if job.outcome == "Complete":
+            return fact.stopped()
+    elif kind == "Pod" and (pod := Attempt.read(body)):
+        pods = [pod]
+        if pod.is_superseded:
+            return fact.superseded()
+        if pod.is_false_success:
+            return fact.stopped()
+    if pods and "Failed" in fact.states and (yield from are_superseded(pods[0].namespace, fatal_waits(pods))):
+        return fact.superseded()
+    return fact
