@@ -39,6 +39,7 @@ from konductor_core.controller.pods.holds import Holds
 from konductor_core.controller.pods.lease_audit import LeaseAudit
 from konductor_core.controller.pods.long_waits import LongWaits
 from konductor_core.controller.pods.lost_leases import LostLeases
+from konductor_core.controller.pods.obstacles.idle_work import IdleReports
 from konductor_core.controller.pods.obstacles.reports import Obstacles
 from konductor_core.controller.pods.pod_failures import PodFailures
 from konductor_core.controller.pods.pod_origins import PodOrigins
@@ -46,7 +47,7 @@ from konductor_core.controller.pods.pod_watch import PodWatch
 from konductor_core.controller.pods.pulse import Pulse
 from konductor_core.controller.pods.reclaim import Reclaim
 from konductor_core.controller.pods.scheduling_gates import SchedulingGates
-from konductor_core.controller.pods.superseded_pods import SupersededPods
+from konductor_core.controller.pods.stop_requests import StopRequests
 from konductor_core.controller.tenants.disabled_users import DisabledUsers
 from konductor_core.controller.tenants.guests import Guests
 from konductor_core.controller.tenants.network import RedisPolicy
@@ -98,7 +99,7 @@ class Controller:
         url = with_client_name(settings.redis.redis_url, CONTROLLER)
         self._redis = settings.redis._replace(redis_url=url)  # `Quotas` knows the controller by that name
         self.store = Store(self._redis)
-        self.api = connect(configuration, self.metrics.called)
+        self.api = connect(configuration, self.metrics.called, settings.gate_kinds)
         self.listening: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self.configuration = configuration
         self.kinds_served = asyncio.Event()
@@ -129,13 +130,17 @@ class Controller:
         self.faults = Faults(notices, self.metrics)
         self.restore = Restore(view, store, self.faults, degraded=self._degraded, add=add, restored=self._restored)
         self.events = EventWriter(api, store, settings.instance)
-        self.gates = GateController(view, api, store, add=add)
+        self.ledger = Ledger(view, api, store.system, lambda: bool(self.redis_check.outage))
+        self.gates = GateController(
+            view, api, store, self.ledger.pods_of, add=add, notices=notices, kinds=settings.gate_kinds
+        )
         self.object_limit = ObjectLimit(settings.object_quota, notices, add)
         self.reconciler = Reconciler(
             view,
             api,
             store,
             events=self.events,
+            hold_times=self.metrics.hold_times,
             restore=self.restore.restore,
             observe=self._observe_status,
             problem=self.gates.problem,
@@ -144,11 +149,10 @@ class Controller:
             watched=lambda kind: kind in self.watch.heard,
         )
         self.reclaim = Reclaim(view, api, store, self.faults)
-        self.ledger = Ledger(view, api, store.system, lambda: bool(self.redis_check.outage))
         self.arrivals = Arrivals(self.ledger, api, store, notices, Blocked(view, store, notices, self.metrics))
         self.holds = Holds(view, api, store, self.ledger, self.faults)
-        self.superseded_pods = SupersededPods(view, api, notices)
-        self.pod_failures = PodFailures(view, notices)
+        self.stop_requests = StopRequests(view, api, notices)
+        self.pod_failures = PodFailures(view, store, notices)
         self.scheduling_gates = SchedulingGates(view, api, store, notices, self.metrics.gated, nodes=self._nodes)
         self.pod_origins = PodOrigins(view, store)
         self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
@@ -156,6 +160,7 @@ class Controller:
         self.events.listeners.append(self.lost_leases.hear)
         self.lease_audit = LeaseAudit(view, store, self.lost_leases)
         self.obstacles = Obstacles(view, api, store, notices, self.stalls, nodes=self._nodes)
+        self.idle_reports = IdleReports(view, self.ledger.living, store)
         self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
         self.functions = FunctionLoader(self._redis, store, view)
         self._compose_tenants()
@@ -249,9 +254,10 @@ class Controller:
                         self.pod_origins,
                         self.pod_failures,
                         self.obstacles,
+                        self.idle_reports,
                         self._nodes,
                         self.holds,
-                        self.superseded_pods,
+                        self.stop_requests,
                         self.lease_audit,
                     ),
                 ):
@@ -327,7 +333,7 @@ class Controller:
         self.stalls.note(key, status)
         self.arrivals.note(key, status)
         self.holds.note(key, status)
-        self.superseded_pods.note(key, status)
+        self.stop_requests.note(key, status)
         if key.key:
             self.reclaim.note(key, status)
             self.lost_leases.note(key, status)

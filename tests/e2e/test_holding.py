@@ -102,3 +102,16 @@ def test_early_release_waits_for_the_last_container_and_comes_before_the_kubelet
     ended(namespace, "early")
     assert namespace("logs", "early", "-c", "slow").strip() == "held"
     assert "containers have exited\nmutex/m: released" in namespace("logs", "early", "-c", "konductor-keeper")
+
+
+def test_early_release_after_the_main_container_does_not_wait_for_a_helper(namespace):
+    namespace.apply(konductor("Mutex", "m"))
+    work = "sleep 3; cat /var/run/konductor/grants/mutex-m/state"
+    task = annotated("task", work, acquire_mutex="m", early_release="main-container", main_container="main")
+    task["spec"]["containers"].append({**task["spec"]["containers"][0], "name": "xcom", "command": ["sleep", "600"]})
+    namespace.apply(task)
+    namespace("wait", "--for=jsonpath={.status.phase}=Running", "pod/task", "--timeout=120s")
+    namespace.apply(annotated("next", "true", acquire_mutex="m"))
+    ended(namespace, "next")
+    assert namespace("logs", "task", "-c", "main").strip() == "held"
+    assert namespace.get("pod/task")["status"]["phase"] == "Running"

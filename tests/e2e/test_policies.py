@@ -62,14 +62,14 @@ def test_the_controller_removes_its_scheduling_gate_and_changes_nothing_else(nam
 
 
 def test_the_controller_deletes_only_pods_that_ask_for_it(namespace: Namespace) -> None:
+    kinds = ("semaphore", "mutex", "rwmutex", "lease")
     namespace.apply(
-        _gated("kept", "example.org/x", **{"konductor.io/acquire-lease": "m"}),
-        _gated("asks", "example.org/x", **{"konductor.io/acquire-lease": "m", "konductor.io/on-lost": "delete-pod"}),
-        _gated("replaceable", "example.org/x", **{"konductor.io/acquire-mutex": "m"}),
+        _gated("kept", "example.org/x", **{"konductor.io/wait-barrier": "b"}),
+        *(_gated(kind, "example.org/x", **{f"konductor.io/acquire-{kind}": "m"}) for kind in kinds),
     )
     assert "denied request" in namespace(CONTROLLER, "delete", "pod/kept", check=False)
-    namespace(CONTROLLER, "delete", "pod/asks", "pod/replaceable")
-    assert [name for name in ("kept", "asks", "replaceable") if namespace.there(f"pod/{name}")] == ["kept"]
+    namespace(CONTROLLER, "delete", "pod", *kinds)
+    assert [name for name in ("kept", *kinds) if namespace.there(f"pod/{name}")] == ["kept"]
 
 
 @pytest.mark.parametrize("kind", ["mutatingwebhookconfiguration", "validatingwebhookconfiguration"])

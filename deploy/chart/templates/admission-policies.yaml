@@ -81,11 +81,8 @@ spec:
     - name: mayBeStopped
       expression: >-
         oldObject.metadata.?annotations['konductor.io/on-lost'].orValue('').trim() in ['delete-pod', 'signal']
-        || oldObject.metadata.?annotations['konductor.io/acquire-mutex'].hasValue()
-    - name: hasNotStarted
-      expression: >-
-        oldObject.status.?phase.orValue('') == 'Pending' || oldObject.status.?containerStatuses.orValue([]).exists(status,
-        status.?lastState.?terminated.?reason.orValue('') == 'StartError')
+        || ['semaphore', 'mutex', 'rwmutex', 'lease'].exists(kind,
+        oldObject.metadata.?annotations['konductor.io/acquire-' + kind].hasValue())
   validations:
     - expression: >-
         request.?subResource.orValue('') != 'status' || (object.status.phase == 'Failed'
@@ -116,13 +113,10 @@ spec:
         oldObject.spec.?schedulingGates.orValue([]).all(gate, gate.name.startsWith('konductor.io/')
         || object.spec.?schedulingGates.orValue([]).exists(left, left.name == gate.name))
       message: The controller may remove no scheduling gates but its own.
-    - expression: >-
-        request.operation != 'DELETE' || variables.mayBeStopped ||
-        (variables.hasNotStarted && oldObject.spec.?nodeName.orValue('') != ''
-        && oldObject.metadata.?annotations.orValue({}).exists(name, name.startsWith('konductor.io/acquire-')))
+    - expression: request.operation != 'DELETE' || variables.mayBeStopped
       message: >-
-        The controller may delete no pods but those with the annotation konductor.io/on-lost=delete-pod or signal, those
-        with konductor.io/acquire-mutex, and those that acquire permits and have not started on their node.
+        The controller may delete no pods but those whose annotations acquire permits, and those with the annotation
+        konductor.io/on-lost=delete-pod or signal.
 ---
 {{ include "konductor.policyBinding" (tuple . "controller" "konductor-controller-pods") }}
 ---

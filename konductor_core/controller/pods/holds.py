@@ -19,6 +19,7 @@ from konductor_core.pods.annotations import ENABLED_LABEL, Annotation
 from konductor_core.values.holds import HoldEnd
 from konductor_core.work.decisions import keeps_hold
 from konductor_core.work.jobs import Job
+from konductor_core.work.superseded import judge_hold
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
@@ -140,7 +141,7 @@ class Holds:
         if not end.uid:
             is_whole = await self._store.run(upkeep.is_marked(end.ref.namespace))
             is_restoring = not is_whole and self._view.is_in_use(end.ref.namespace, ENABLED_LABEL)
-            return "keep" if is_restoring else await self._store.run(holds.judge_barrier(hold, end.ref))
+            return "keep" if is_restoring else await self._store.run(judge_hold(hold, end.ref))
         self._ledger.watch(end.ref.namespace)
         if keeps_hold(self._ledger.living.items.get(end.ref), end):
             return "keep"

@@ -144,6 +144,8 @@ def _with_cause(graph: WaitGraph, wait: Wait, causes: Sequence[Cause]) -> str:
         return sentences.waiting(graph, wait)
     safe = [remedy for remedy in causes[0].remedies if remedy.command and not remedy.risk][:2]
     commands = "; ".join(f"{remedy.text if remedy.is_partial else remedy.type}: {remedy.command}" for remedy in safe)
+    if causes[0].type == "absent" and not (first := causes[0].remedies[0]).command:  # it names the similar object
+        commands = f"{first.type}: {first.text}"
     return f"Cause: {causes[0].text}{commands and f' ({commands})'}. {sentences.waiting(graph, wait)}"
 
 

@@ -7,8 +7,11 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout, WouldBlock
 from konductor_core.pods.annotations import ARRIVES
+from konductor_core.values import legacy
+from konductor_core.work.superseded import are_superseded
 
 if TYPE_CHECKING:
+    from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.values.identity import ObjectRef
@@ -27,7 +30,8 @@ REASONS: Final = {
 class PodFailures:
     """Writes one Event for each pod and cause."""
 
-    def __init__(self, view: View, notices: Notices) -> None:
+    def __init__(self, view: View, store: Store, notices: Notices) -> None:
+        self._store = store
         self._view = view
         self._notices = notices
         self._queue = object_queue(self._work, workers=2)
@@ -54,10 +58,20 @@ class PodFailures:
     async def _work(self, key: ObjectRef) -> None:
         if due := self._due.get(key):
             pod, reason, text = due
-            await self._notices.tell(key, pod.uid, reason, text, identity=pod.failed_wait.container)
+            is_normal = await self._is_normal(pod)
+            await self._notices.tell(
+                key, pod.uid, reason, text, identity=pod.failed_wait.container, is_normal=is_normal
+            )
             if self._due[key] is due:
                 del self._due[key]
         self._queue.forget(key)
+
+    async def _is_normal(self, pod: Pod) -> bool:
+        """Tell if a pod was superseded, or ends in a wait for superseded work. One that cannot fail waits for ever."""
+        if pod.failed_wait.code == Superseded.exit_code:
+            return True
+        wait = legacy.object_in(pod.failed_wait.message)
+        return pod.can_fail and await self._store.run(are_superseded(pod.key.namespace, [wait]))
 
 
 def _event(pod: Pod) -> tuple[str, str] | None:
@@ -71,4 +85,6 @@ def _event(pod: Pod) -> tuple[str, str] | None:
             _ = pod.coordination
         except InvalidInput as error:
             return "NotCounted", str(error)
+    if pod.exit_code_warning:
+        return "UnreliableExitCode", pod.exit_code_warning
     return None

@@ -25,7 +25,6 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.durations import MINUTE, SECOND, about
 from konductor_core.values.guests import holder_in, not_shared
-from konductor_core.values.members import JobStamp
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -370,7 +369,7 @@ def _asker_for(pod: Pod, installation: str) -> _Asker | None:
             uid=pod.uid,
             ttl_ms=wanted.ttl_ms,
             priority=wanted.priority,
-            job=pod.stamp if pod.stamp.uid else JobStamp(pod.uid),
+            job=pod.stamp.for_annotations(pod.uid),
             is_hold=bool(hold),
             role=pod.role,
             installation=installation,

@@ -24,6 +24,7 @@ from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import SECOND, about, rfc3339
 from konductor_core.work.schedules import cron_job_of
+from konductor_core.work.superseded import are_superseded
 
 if TYPE_CHECKING:
     from prometheus_client import Histogram
@@ -153,7 +154,7 @@ class SchedulingGates:
             return False
         if latch.phase == "Failed":
             message = f"{target.id} has failed: {latch.reason}"
-            await self._report(key, pod, "WaitFailed", message)
+            await self._report(key, pod, target, "WaitFailed", message)
             await self._fail(key, pod, "WaitFailed", message)
         is_open = latch.is_open(pod.since_ms, pod.cycles.setdefault(target, latch.last_cycle))
         if not is_open:
@@ -172,7 +173,7 @@ class SchedulingGates:
                 continue
             target = await self._store.resolve(wait.ref(key.namespace), pod.wanted.run)
             message = f"has waited {about(wait.timeout_ms)} for {target.id}, which has not opened"
-            await self._report(key, pod, "WaitTimedOut", message)
+            await self._report(key, pod, target, "WaitTimedOut", message)
             if await self._is_of_cron_job(key):
                 await self._fail(key, pod, "WaitTimedOut", message)
         return left
@@ -216,7 +217,11 @@ class SchedulingGates:
         ended = ", ".join(each.id for each in (*pod.wanted.waits, *pod.wanted.acquires))
         log.info("%s: scheduling gate removed after %s: it has waited for %s", key, about(waited_ms), ended)
 
-    async def _report(self, key: ObjectRef, pod: _WaitingPod, reason: str, message: str) -> None:
+    async def _report(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str) -> None:
         if message not in pod.reported:
-            await self._notices.tell(key, pod.uid, reason, message)
+            found = self._view.pod(key)
+            # A pod that stays would wait for ever.
+            ends = bool(found and found.can_fail) and (reason == "WaitFailed" or await self._is_of_cron_job(key))
+            is_normal = ends and await self._store.run(are_superseded(key.namespace, [target.id]))
+            await self._notices.tell(key, pod.uid, reason, message, is_normal=is_normal)
             pod.reported.add(message)

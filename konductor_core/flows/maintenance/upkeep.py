@@ -50,6 +50,7 @@ __all__ = [
     "listed",
     "mark",
     "marked",
+    "note_hold",
     "note_user",
     "now_ms",
     "reclaim",
@@ -274,7 +275,7 @@ def withdraw_repeated(keys: ObjectKeys, repeats: Sequence[Repeat]) -> Flow[None]
 class Expected(NamedTuple):
     """A participant that is at work, or has a `failure` and `owes` arrivals. Unless it `is_listed`, it is removed.
 
-    Only a failure that `is_final` triggers `onFailure: Fail`.
+    Only a failure that `is_final` triggers `onFailure: Fail`. `fatal_waits` are the waits that may have caused it.
     """
 
     id: str
@@ -283,6 +284,7 @@ class Expected(NamedTuple):
     owes: int = 0
     is_final: bool = True
     is_listed: bool = True
+    fatal_waits: tuple[str, ...] = ()
 
     @property
     def is_at_work(self) -> bool:
@@ -305,12 +307,18 @@ def report(keys: ObjectKeys, expected: Iterable[Expected], unlisted: int = 0, ep
     """Note who is at work and who has failed; `unlisted` more are at work. A failure creates a missing key.
 
     Return the arrivals without which the object cannot open, or None if it does not exist or has another `epoch`.
+    Those that are missing because of superseded work do not count.
     """
     rows = sorted(expected, key=lambda each: (each.failure is None, not each.is_listed))
     unlisted += sum(row.is_at_work for row in rows[EXPECTED:])
     participants = [row.record(keys.namespace) for row in rows[:EXPECTED]]
     answer = yield Call(EXPECT, keys.meta, (epoch, unlisted, *to_words({}, participants=participants)))
     return int(answer.reply[2]) if answer.reply[0] == Code.UPDATED else None
+
+
+def note_hold(barrier: ObjectKeys, holder: str, *, is_superseded: bool) -> Flow[None]:
+    """Tell a barrier whether the hold that it ends is superseded."""
+    yield Call(FUNCTIONS["latch_hold"], barrier.meta, (holder, int(is_superseded)))
 
 
 def expect(keys: ObjectKeys, pods: Mapping[str, str]) -> Flow[bool]:

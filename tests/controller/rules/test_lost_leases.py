@@ -70,7 +70,7 @@ async def test_a_pod_is_deleted_if_nothing_else_stops_it_as_it_asks(world, on_lo
     part, _ = await holding(world, patch, on_lost=on_lost)
     await hear(world, part, "expired")
     assert world.notices == [(pod_key("p"), "uid-p", "LeaseLost", EXPIRED + outcome)]
-    assert world.api.calls == ["delete Pod"] * (outcome == DELETED)
+    assert world.api.calls == ["patch Pod", "delete Pod"] * (outcome == DELETED)
     assert world.deleted() == ["uid-p"] * (outcome == DELETED)
 
 
@@ -281,7 +281,7 @@ async def test_a_signalled_pod_is_deleted_when_its_keeper_dies_later(world):
     assert world.notices.calls == 1
     world.change_pod("p", KEEPER_DOWN)
     await world.wait(1)
-    assert (messages(world), world.api.calls) == ([EXPIRED, EXPIRED + DELETED], ["delete Pod"])
+    assert (messages(world), world.api.calls) == ([EXPIRED, EXPIRED + DELETED], ["patch Pod", "delete Pod"])
 
 
 @pytest.mark.parametrize(
@@ -297,7 +297,7 @@ async def test_a_node_that_fails_afterwards_is_named(world, on_lost, outcome, st
     await world.wait(1)
     stranded = f"; its node node-1 is not ready, so {stops} stops the app: check that the node is off"
     assert messages(world) == [EXPIRED + outcome, EXPIRED + outcome + stranded]
-    assert world.api.calls == ["delete Pod"] * bool(outcome)
+    assert world.api.calls == ["patch Pod", "delete Pod"] * bool(outcome)
 
 
 @pytest.mark.parametrize("row", [{"uid": "uid-p"}, {"members": [{"uid": "uid-q"}, {"uid": "uid-p"}]}])

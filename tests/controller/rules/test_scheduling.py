@@ -632,7 +632,7 @@ async def test_a_request_says_if_it_is_for_a_hold_and_competes_as_its_pod_withou
     started(world)
     await gated(world, "p", OF_JOB, acquire_mutex="m", **({"hold_until": "job"} if is_hold else {}))
     terms = request_for.call_args.kwargs
-    assert (terms["is_hold"], terms["job"]) == (is_hold, JobStamp("uid-p"))
+    assert (terms["is_hold"], terms["job"]) == (is_hold, JobStamp("uid-p", is_final=True))
 
 
 async def test_a_pod_that_goes_between_a_conflict_and_the_next_look_is_forgotten(world):

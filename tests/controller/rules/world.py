@@ -89,7 +89,7 @@ class Notices(list):
         self._identities = set()
         self.calls = 0
 
-    async def tell(self, about, uid, reason, message, *, identity=""):
+    async def tell(self, about, uid, reason, message, *, identity="", **_):
         self.calls += 1
         if (identity := (uid, reason, identity or message)) not in self._identities:
             self._identities.add(identity)

@@ -1,8 +1,8 @@
-"""`Replace` deletes the very pod that holds the mutex, and only if the pod and the resource have both asked for it."""
+"""`Replace` and `maxHold` delete the very pod that holds, and only if the pod and the resource have asked for it."""
 
 import pytest
 
-from konductor_core.controller.pods.superseded_pods import SupersededPods
+from konductor_core.controller.pods.stop_requests import StopRequests
 from konductor_core.pods.annotations import STOPPED
 from tests.controller.rules.world import DELETING, pod_key, ref
 
@@ -15,7 +15,7 @@ def superseded(world, name="mutex/m", holder="old", **terms):
     world.handle(parent).define(on_conflict="Replace", keyed=parent != name)
     world.add_resource(parent, {"onConflict": "Replace"})
     world.hold(name, holder, **terms)
-    return world.start(SupersededPods(world.view, world.api, world.notices))
+    return world.start(StopRequests(world.view, world.api, world.notices))
 
 
 async def replace(world, part, name="mutex/m"):
@@ -121,3 +121,18 @@ async def test_the_deletion_is_repeated_after_an_outage_with_one_event(world):
     world.api.is_down = False
     await world.wait(1)
     assert (world.deleted(), len(world.notices)) == (["uid-old"], 1)
+
+
+@pytest.mark.parametrize("spec, deleted", [({"maxHold": "1m"}, ["uid-old"]), ({}, [])], ids=["asked", "only in Redis"])
+async def test_max_hold_deletes_only_the_holder_that_has_exceeded_it(world, spec, deleted):
+    world.handle("semaphore/s").define(2, "1h", max_hold="1m")
+    world.add_resource("semaphore/s", {"permits": 2, **spec})
+    part = world.start(StopRequests(world.view, world.api, world.notices))
+    for name in ("old", "young"):
+        world.add_pod(name, acquire_semaphore="s")
+        world.hold("semaphore/s", name)
+        await world.wait(40)
+    await world.show(part, "semaphore/s")
+    assert world.deleted() == deleted
+    message = "is past the maxHold of semaphore/s, which is 1m, and being deleted"
+    assert world.notices == [(pod_key("old"), uid, "MaxHoldExceeded", message) for uid in deleted]
