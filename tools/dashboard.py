@@ -42,6 +42,12 @@ def _of_each(part: str, *kinds: str) -> dict[str, str]:
     return {f"{kind} {_NAMED}": _of(f"{kind}_{part}") for kind in kinds}
 
 
+def _held(part: str) -> dict[str, str]:
+    """Return a quantile of each object's hold times. Leases end too rarely for `$__rate_interval`."""
+    rates = f"sum by (le, kind, namespace, name) (rate({_of('held_seconds_bucket')}[1h]))"
+    return {"{{kind}} " + _NAMED: f"histogram_quantile({part}, {rates})"}
+
+
 PANELS: Final = (
     Panel("Active replica", {"{{pod}}": "konductor_active"}, kind="stat", width=6, height=4),
     Panel("Redis", {"answers": "max(konductor_redis_up)"}, kind="stat", width=6, height=4),
@@ -91,6 +97,8 @@ PANELS: Final = (
             "failed runs": f"sum({_of('once_failures_total')})",
         },
     ),
+    Panel("Hold time in the last hour: median", _held("0.5"), unit="s", width=12),
+    Panel("Hold time in the last hour: 95th percentile", _held("0.95"), unit="s", width=12),
     Panel("Wait groups: not done yet", {_NAMED: _of("waitgroup_counter")}, width=12),
     Panel("Wait groups: waiting", {_NAMED: _of("waitgroup_waiting")}, width=12),
     Panel(

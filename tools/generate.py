@@ -2,7 +2,7 @@
 
     docs/cli.md    every command of koncli, its arguments and options
     docs/annotations.md    every annotation, from where it is declared
-    docs/reference/, deploy/schemas/    the Python API, resources, values and variables; see tools/reference/
+    docs/reference/, deploy/schemas/    the Python API, resources, values, variables and metrics; see tools/reference/
     deploy/chart/files/functions.lua    the library of Redis Functions, for the chart, kustomize and the wheel
     konductor_core/storage/library.py    its name and operations
     konductor_core/check/koncli_options.py    what `koncli check` must know to read a call of koncli
@@ -51,6 +51,7 @@ def rendered() -> dict[str, str]:
     from tools.deploy import manifests
     from tools.reference.installation import values_page, variables_page
     from tools.reference.library import library_page
+    from tools.reference.metrics import metrics_page
     from tools.reference.resources import json_schemas, resources_page
     from tools.stamps import stamped
     from tools.surface import cluster, entries, library, outputs, programs
@@ -63,6 +64,7 @@ def rendered() -> dict[str, str]:
         "docs/cli.md": reference(root, "koncli"),
         "docs/annotations.md": annotation_reference(),
         "docs/reference/chart-values.md": values_page(),
+        "docs/reference/metrics.md": metrics_page(),
         "docs/reference/python.md": library_page(),
         "docs/reference/resources.md": resources_page(),
         "docs/reference/variables.md": variables_page(),

@@ -9,6 +9,7 @@ import pytest
 
 from konductor_core.kube_client import Rule
 from konductor_core.models import Arrival, Holder
+from konductor_core.models.pauses import Pause, SlotPause
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.deploy.rendering import ROOT, named, render
 from tests.deploy.scrapes import BIRTH_MS, Replica, Timeline, check
@@ -21,6 +22,12 @@ BARRIER = ObjectRef(Kind.BARRIER, "etl", "b")
 LISTED = Rule("list", "", "pods")
 BEFORE = 10
 """Minutes of health before each incident."""
+ENDLESS = {"since_ms": BIRTH_MS}
+TIMED = {"since_ms": BIRTH_MS, "until_ms": BIRTH_MS + 86_400_000}
+
+
+def with_paused_slot(slots, times):
+    return {"spec": {"slots": slots}, "paused_slots": (SlotPause(slot=slots[0], **times),)}
 
 
 # ------------------------------------------------------------------------------------------------- the controller
@@ -241,6 +248,41 @@ def test_hours_of_ordinary_work_are_silent(tmp_path: Path) -> None:
             gauge.set(1)
         time.pass_by(9)
     check(tmp_path, time, dict.fromkeys(range(0, 200, 7), ()))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("relief", ["none", "grant", "empty queue"])
+def test_waiters_that_replace_each_other_are_one_stall(tmp_path, relief):
+    time = Timeline()
+    for minute in range(0, 60, 10):
+        if relief == "empty queue" and minute == 20:
+            time.active.show(Kind.MUTEX, "x")
+        grants = 2 if relief == "grant" and minute >= 20 else 1
+        time.active.show(Kind.MUTEX, "x", spec={"onConflict": "KeepNewest"}, waited=0, counters={"grants": grants})
+        time.pass_by(10)
+    stuck = {"KonductorLockStuck Mutex etl/x"}
+    check(tmp_path, time, {29: (), 31: stuck if relief == "none" else (), 51: stuck})
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "kind, fields, alert",
+    [
+        (Kind.MUTEX, {"pauses": (Pause(**ENDLESS),)}, "KonductorLockStuck Mutex"),
+        (Kind.MUTEX, {"pauses": (Pause(**TIMED),)}, None),
+        (Kind.LEASE, {"renewals": 0, "transitions": 0, "pauses": (Pause(**ENDLESS),)}, "KonductorLockStuck Lease"),
+        (Kind.LEASE, {"renewals": 0, "transitions": 0}, None),
+        (Kind.SEMAPHORE, {"spec": {"permits": 0}}, "KonductorSemaphoreStuck"),
+        (Kind.SEMAPHORE, with_paused_slot(["a"], ENDLESS), "KonductorSemaphoreStuck"),
+        (Kind.SEMAPHORE, with_paused_slot(["a"], TIMED), None),
+        (Kind.SEMAPHORE, with_paused_slot(["a", "hung"], TIMED), "KonductorSemaphoreStuck"),
+    ],
+)
+def test_only_a_pause_with_an_end_excuses_a_stall(tmp_path, kind, fields, alert):
+    time = Timeline()
+    time.active.show(kind, "x", waited=0, **fields)
+    time.pass_by(32)
+    check(tmp_path, time, {29: (), 31: [f"{alert} etl/x"] if alert else ()})
 
 
 def test_the_runbook_names_exactly_the_alerts_that_fire() -> None:

@@ -17,7 +17,7 @@ from tools.dashboard import PANELS
 if TYPE_CHECKING:
     from tests.deploy.rendering import Document
 
-OPERATIONS = (ROOT / "docs/operations.md").read_text(encoding="utf-8")
+REFERENCE = (ROOT / "docs/reference/metrics.md").read_text(encoding="utf-8")
 RUNBOOK = (ROOT / "docs/incidents.md").read_text(encoding="utf-8")
 
 
@@ -65,10 +65,7 @@ def test_every_alert_says_how_grave_it_is_what_it_means_and_has_a_section_about_
 
 
 def test_the_page_lists_exactly_the_metrics_that_exist() -> None:
-    table = OPERATIONS.partition("\n## Metrics\n")[2].partition("\n## ")[0]
-    kinds = re.findall(r"`(\w+)`", table.partition("`KIND` stands for")[2].partition(".")[0])
-    names = re.findall(r"`(konductor_\w+)`", " ".join(re.findall(r"^\| (.*?) \|", table, re.MULTILINE)))
-    shown = [each for name in names for each in {name.replace("KIND", kind) for kind in kinds}]
+    shown = re.findall(r"^\| `(konductor_\w+)`", REFERENCE, re.MULTILINE)
     families = {name.removesuffix("_bucket") for name in exported() if not name.endswith(("_sum", "_count"))}
     assert sorted(shown) == sorted(families)
 

@@ -120,7 +120,7 @@
     summary: "A hold of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is deadlocked with a waiter"
     description: The waiter has the node or the quota that the next pod of the hold needs. The waiter's Event Deadlock has the remedy.
 - alert: KonductorLockStuck
-  expr: max by (kind, namespace, name) (konductor_stalled_seconds{kind=~"Mutex|RWMutex"}) > 1800
+  expr: max by (kind, namespace, name) (konductor_stalled_seconds{kind=~"Mutex|RWMutex|Lease"}) > 1800
   labels: {severity: warning}
   annotations:
     summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is not granted"

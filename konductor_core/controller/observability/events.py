@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import groupby, product
@@ -18,8 +19,9 @@ from konductor_core.controller.observability.allowance import Allowance
 from konductor_core.flows.protocol import objects
 from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, Missing
 from konductor_core.pods.annotations import CONTROLLER
-from konductor_core.values.durations import MINUTE, rfc3339
+from konductor_core.values.durations import MINUTE, rfc3339, to_text
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
+from konductor_core.work.superseded import are_superseded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -47,6 +49,7 @@ REASONS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "restored": ("Restored", WARNING, "Redis had lost it, and it was restored from its status"),
     "reclaimed": ("Reclaimed", NORMAL, "the lease of {holder} was released: {detail}"),
     "superseded": ("Superseded", NORMAL, "the holder {holder} was superseded by {detail}"),
+    "overdue": ("MaxHoldExceeded", WARNING, "the holder {holder} has exceeded the maxHold of {detail}, and must stop"),
 }
 """Reason, severity and text for each reported type of history event. A text must not begin with a name, because its
 first letter is capitalized."""
@@ -124,21 +127,31 @@ class Notices(_Writer):
     """Reports to the owner of a pod or Secret, as an Event and in the log."""
 
     async def tell(
-        self, about: ObjectRef, uid: str, reason: str, message: str, *, identity: str = "", now_ms: int = 0
+        self,
+        about: ObjectRef,
+        uid: str,
+        reason: str,
+        message: str,
+        *,
+        identity: str = "",
+        now_ms: int = 0,
+        is_normal: bool = False,
     ) -> None:
         """Report a problem once. If the Event cannot be written, only the log has it.
 
         Reports with the same `identity` are one, by default those with the same message. If a namespace has too many,
         the log has them at the level `debug` only. The time is that of Redis, unless `now_ms` is given.
+        A report that `is_normal` needs no action, and is no warning.
         """
         if self._allowances[about.namespace].left < 1:
             log.debug("%s: %s", about, message)
             return
-        log.warning("%s: %s", about, message)
+        log.log(logging.INFO if is_normal else logging.WARNING, "%s: %s", about, message)
+        severity: Severity = NORMAL if is_normal else WARNING
         now_ms = now_ms or await self._store.now_ms()
         identity = f"{about.kind} {uid} {reason} {identity or message}"
         try:
-            await self._create(about, uid, (reason, WARNING), message, (now_ms, now_ms), identity=identity)
+            await self._create(about, uid, (reason, severity), message, (now_ms, now_ms), identity=identity)
         except ApiError as error:
             log.debug("%s: cannot write an Event: %s", about, error)
 
@@ -210,6 +223,10 @@ class EventWriter(_Writer):
         """Write one Event for these of one type; return False if the namespace is being deleted."""
         first, last = events[0], events[-1]
         reason, severity, text = _reasons(resource.key)[first.type]
+        if first.type == "failed":
+            failed = {resource.key._replace(key=event.key or "").id for event in events}
+            if await self._store.run(are_superseded(resource.key.namespace, failed)):
+                severity = NORMAL
         try:
             await self._create(
                 resource.key,
@@ -241,9 +258,12 @@ def _portions(events: list[Event]) -> list[list[Event]]:
 
 def _message(text: str, events: Sequence[Event]) -> str:
     """Return the sentence for one or several history events of the same type."""
-    facts = [{"holder": each.holder or "", "permits": each.permits, "detail": each.detail or ""} for each in events]
-    first = f"key {events[0].key}: " if events[0].key else ""
-    first += text.format(**facts[0])
+    event, detail = events[0], events[0].detail or ""
+    if event.type == "overdue":
+        with suppress(ValueError):  # users may write anything in their namespace
+            detail = to_text(int(detail))
+    first = f"key {event.key}: " if event.key else ""
+    first += text.format(holder=event.holder or "", permits=event.permits, detail=detail)
     if len(events) == 1:
         return first[:1].upper() + first[1:] + "."
     holders = [name for each in events if (name := each.key or each.holder)]

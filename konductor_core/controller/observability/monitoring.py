@@ -40,6 +40,7 @@ class Metrics:
         self.registry = CollectorRegistry()
         self.stalls = stalls or Stalls()
         self._objects = ObjectMetrics(limit, self.stalls)
+        self.hold_times = self._objects.hold_times
         self.registry.register(self._objects)
         gauge, counter = partial(Gauge, registry=self.registry), partial(Counter, registry=self.registry)
         histogram = partial(Histogram, registry=self.registry)
@@ -88,7 +89,8 @@ class Metrics:
         self.data_losses = counter("konductor_data_losses", "Namespaces whose data Redis had lost; it was restored.")
         self.failed_arrivals = gauge(
             "konductor_failed_arrivals",
-            "Arrivals that failed Jobs owe to an object that cannot open without them.",
+            "Arrivals that failed Jobs owe to an object that cannot open without them. "
+            "Superseded work and its waiters do not count.",
             OBJECT,
         )
 

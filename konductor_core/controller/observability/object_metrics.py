@@ -7,8 +7,9 @@ from heapq import nlargest
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
+from konductor_core.controller.observability.hold_times import HoldTimes
 from konductor_core.models import (
     SPECS,
     BarrierStatus,
@@ -63,7 +64,7 @@ _GAUGES: Final = {
     "barrier_arrived": "Arrivals so far.",
     "barrier_waiting": "Waiters of the barrier.",
     "barrier_open": "1 if the barrier is open.",
-    "barrier_failed": "1 if the barrier has failed.",
+    "barrier_failed": "1 if the barrier has failed, unless superseded work is the only cause.",
     "once_done": "1 if the work is done.",
     "once_listening": "Waiters that do not want to run the work themselves.",
     "waitgroup_counter": "Members of a wait group that are not done.",
@@ -72,16 +73,16 @@ _GAUGES: Final = {
     "gate_met": "Conditions that were met in the last evaluation, or when the gate opened or failed.",
     "gate_waiting": "Waiters of the gate.",
     "gate_open": "1 if the gate is open, by its conditions or manually.",
-    "gate_failed": "1 if the gate has failed.",
+    "gate_failed": "1 if the gate has failed, unless superseded work is the only cause.",
     "gate_by_hand": "1 if the gate was opened or closed manually.",
 }
 _BY_NAMESPACE: Final = {
-    f"{kind.key}_namespace_{name}": text
-    for kind in _LEASED
-    for name, text in (
-        ("in_use", "Permits or leases that a namespace uses."),
-        ("waiting", "Queued requests of a namespace."),
+    f"{kind.key}_namespace_{name}": (
+        f"{text} of a shared or capped object, by holder_namespace: the {NAMESPACES_SHOWN} busiest, and the rest as "
+        f"{OTHERS}. Idle namespaces and keys have no series."
     )
+    for kind in _LEASED
+    for name, text in (("in_use", "Used permits or leases"), ("waiting", "Queued requests"))
 }
 _COUNTERS: Final = {
     **{f"{kind.key}_{name}": text for kind in _LEASED for name, text in _LEASED_COUNTERS.items()},
@@ -118,7 +119,7 @@ def _values(status: Status) -> dict[str, float]:
                 "barrier_arrived": status.arrived,
                 "barrier_waiting": status.waiting,
                 "barrier_open": status.phase == "Open",
-                "barrier_failed": status.phase == "Failed",
+                "barrier_failed": status.phase == "Failed" and not status.is_superseded,
                 "barrier_repeats": status.counters.get("repeats", 0),
             }
         case WaitGroupStatus():
@@ -133,7 +134,7 @@ def _values(status: Status) -> dict[str, float]:
                 "gate_met": status.met,
                 "gate_waiting": status.waiting,
                 "gate_open": status.phase == "Open",
-                "gate_failed": status.phase == "Failed",
+                "gate_failed": status.phase == "Failed" and not status.is_superseded,
                 "gate_by_hand": status.override is not None,
             }
         case _:
@@ -170,6 +171,7 @@ class ObjectMetrics:
     def __init__(self, limit: int, stalls: Stalls) -> None:
         self._limit = limit
         self._stalls = stalls
+        self.hold_times = HoldTimes()
         self._values: dict[ObjectRef, dict[str, float]] = {}
         self._namespaces: dict[ObjectRef, list[NamespaceUse]] = {}
 
@@ -177,6 +179,7 @@ class ObjectMetrics:
         """Store the metrics of an object's snapshot, or remove them if it is None."""
         if status is None:
             self._values.pop(key, None)
+            self.hold_times.forget(key)
         else:
             self._values[key] = _values(status)
         if rows := _namespaces(status):
@@ -187,6 +190,7 @@ class ObjectMetrics:
     def clear(self) -> None:
         """Remove the metrics of all objects."""
         self._values.clear()
+        self.hold_times.clear()
         self._namespaces.clear()
 
     def summary(self) -> Mapping[str, int]:
@@ -207,7 +211,7 @@ class ObjectMetrics:
             ranks[key.namespace, key.kind] += 1
         return [key for _, key in sorted(ranked, key=itemgetter(0))]
 
-    def collect(self) -> Iterable[GaugeMetricFamily | CounterMetricFamily]:
+    def collect(self) -> Iterable[Metric]:
         """Yield the metrics of objects as of their latest snapshots."""
         families: dict[str, GaugeMetricFamily | CounterMetricFamily] = {
             name: GaugeMetricFamily(f"konductor_{name}", text, labels=LABELS) for name, text in _GAUGES.items()
@@ -220,10 +224,12 @@ class ObjectMetrics:
             for name, text in _BY_NAMESPACE.items()
         }
         counted: Tally[str] = Tally()
+        shown = []
         for key in self._in_turns():
             counted[key.kind] += 1
             if counted[key.kind] > self._limit:
                 continue
+            shown.append(key)
             for name, value in self._values[key].items():
                 present = self._stalls.waited(key) if name.endswith("_longest_wait_seconds") else 0
                 families[name].add_metric((key.namespace, key.name), max(value, present))
@@ -232,6 +238,7 @@ class ObjectMetrics:
                 families[f"{prefix}_in_use"].add_metric(labels, each.in_use)
                 families[f"{prefix}_waiting"].add_metric(labels, each.waiting)
         yield from families.values()
+        yield self.hold_times.family(shown, OBJECT)
         for name, text, waits in (
             ("stalled", "Time for which requests have waited without any progress there.", self._stalls.stalled()),
             ("undefined_wait", "Time for which requests have waited for an absent object.", self._stalls.undefined()),

@@ -10,7 +10,7 @@ import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.explain.live.graph import is_paused
+from konductor_core.explain.live.graph import is_paused, resumes_by_itself
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, PermitStatus, WaitGroupStatus
 from konductor_core.values.identity import Kind
 
@@ -30,13 +30,14 @@ PATIENT: Final = frozenset({Kind.LEASE})
 class _Wait:
     """The waits for one object, with moments of the clock. `progress` changes whenever the object makes some.
 
-    `paused` is true during a pause and without permits: nothing can progress then, and that is on purpose.
+    `since` is the start of the oldest present wait. The stall may be older, because waiters replace each other.
+    It `is_excused` while the waits are on purpose.
     """
 
     progress: tuple[object, ...]
     since: float
-    progressed: float
-    paused: bool
+    stalled_since: float
+    is_excused: bool
 
 
 class Stalls:
@@ -60,10 +61,10 @@ class Stalls:
         now, progress, before = self._clock(), _progress(status), self._waits.get(key)
         since = now - _age(status, _oldest(status))
         if before is None:
-            progressed = now - _age(status, _last_progress(status))
+            stalled_since = max(since, now - _age(status, _last_progress(status)))
         else:
-            progressed = before.progressed if before.progress == progress else now
-        self._waits[key] = _Wait(progress, since, progressed, is_paused(status))
+            stalled_since = before.stalled_since if before.progress == progress else now
+        self._waits[key] = _Wait(progress, since, stalled_since, self._is_excused(key, status))
 
     def note_undefined(self, namespace: str, waited: Mapping[ObjectRef, float]) -> None:
         """Take over the objects of a namespace that do not exist, and for how many seconds each was waited for."""
@@ -97,8 +98,8 @@ class Stalls:
         now = self._clock()
         found: dict[ObjectRef, float] = {}
         for key, wait in self._waits.items():
-            if not wait.paused and not self._is_standby(key):
-                seconds = max(0.0, now - max(wait.since, wait.progressed))
+            if not wait.is_excused:
+                seconds = max(0.0, now - wait.stalled_since)
                 found[key.parent] = max(seconds, found.get(key.parent, 0.0))
         return found
 
@@ -117,6 +118,10 @@ class Stalls:
         start = self._clock() - seconds
         waits = [(key, wait.since) for key, wait in self._waits.items() if key.namespace == namespace]
         return [key for key, since in waits if since <= start and not self._is_standby(key)]
+
+    def _is_excused(self, key: ObjectRef, status: Status) -> bool:
+        """Tell if a pause will end by itself, or if the waiters stand by and can take over."""
+        return resumes_by_itself(status) if is_paused(status) else self._is_standby(key)
 
     def _is_standby(self, key: ObjectRef) -> bool:
         """Tell if the waiters of an object stand by on purpose, to take over when its holder ends."""

@@ -151,6 +151,23 @@ async def test_a_pod_that_waits_long_for_a_lock_is_told_its_place(any_server: Se
             waiting.cancel()
 
 
+@pytest.mark.parametrize("wanted", ["mutex/stagin", "semaphore/staging", "lease/stagin"])
+async def test_a_wrong_name_or_kind_is_not_repaired_by_a_second_lock(any_server, wanted):
+    async with Stage(any_server.url) as stage, stage.controller():
+        await stage.api.apply(M, "staging", {})
+        await stage.api.apply(B, "staging", {"expected": 1})
+        await stage.shown("staging", M, phase="Unlocked")
+        await stage.shown("staging", arrived=0)
+        uid = await pods.new(stage, "load")
+        async with waiting_pod(stage, "load", uid) as konductor:
+            waiting = asyncio.ensure_future(konductor.acquire_all({wanted: 1}))
+            await eventually(lambda: told(stage, "load", "LongWait"), "the pod has an Event")
+            waiting.cancel()
+        message = told(stage, "load", "LongWait")[0]
+        assert "if you meant mutex/staging" in message
+        assert " create " not in message
+
+
 async def test_a_wait_for_a_name_that_nothing_defines_is_told_soon(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.api.apply(B, EXTRACTED, {"expected": 2})
@@ -218,7 +235,8 @@ async def test_a_loss_of_all_state_is_told_and_counted(any_server: Server) -> No
         with any_server.client() as admin:
             admin.flushall()
         await described(stage, "b", "Restored", stage.api.uid(B, "b"))
-        assert metric(controller, "konductor_data_losses_total") == 1
+        # An object gets its Event as soon as it is back. The loss is counted when its whole namespace is.
+        await eventually(lambda: metric(controller, "konductor_data_losses_total") == 1, "the loss is counted")
 
 
 async def test_a_recreated_object_does_not_have_the_events_of_its_predecessor(any_server: Server) -> None:

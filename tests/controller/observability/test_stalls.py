@@ -77,7 +77,7 @@ def test_where_no_request_waits_nothing_stalls(any_server: Server) -> None:
 
 
 def test_a_standby_waits_on_purpose(any_server: Server, request: pytest.FixtureRequest) -> None:
-    """So do the waiters of a lease, and of a semaphore that is paused."""
+    """So do the waiters of a lease, and of a semaphore whose pause has an end."""
     election, lease, paused = (
         ObjectRef(kind, "etl", name)
         for kind, name in ((Kind.SEMAPHORE, "leader"), (Kind.LEASE, "l"), (Kind.SEMAPHORE, "paused"))
@@ -85,7 +85,8 @@ def test_a_standby_waits_on_purpose(any_server: Server, request: pytest.FixtureR
     stalls = Stalls(standby=election, clock=Clock())
     with Konductor(any_server.url, namespace="etl", holder=request.node.name) as konductor:
         konductor.semaphore("leader").define(1)
-        konductor.semaphore("paused").define(0)
+        konductor.semaphore("paused").define(1)
+        konductor.semaphore("paused").pause("1h")
         konductor.lease("l").define()
         for key in (election, lease, paused):
             status = getattr(konductor, key.kind.lower())(key.name).status()

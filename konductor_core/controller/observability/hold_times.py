@@ -1,0 +1,103 @@
+"""Histograms of the time for which leases were held, counted from the events of each object."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import TYPE_CHECKING, Final
+
+from prometheus_client.core import HistogramMetricFamily
+
+from konductor_core.controller.datastore.store import keys_of
+from konductor_core.errors import Unreadable
+from konductor_core.explain.past.leases import EVENTS_READ, LeaseLog
+from konductor_core.flows.protocol import objects
+from konductor_core.models import PermitStatus, SemaphoreStatus
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.models import Event, Status
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["HoldTimes"]
+
+BOUNDS: Final = (0.1, 1.0, 10.0, 30.0, 60.0, 300.0, 900.0, 1_800.0, 3_600.0, 7_200.0, 14_400.0, 43_200.0)
+LEASES_FOLLOWED: Final = 2_000
+
+_HELP: Final = (
+    "Time from the grant of a lease to its end, for all keys of an object together. Each active replica counts from "
+    "zero. Of an object with hundreds of leases between two reconciliations, this is a sample."
+)
+
+
+@dataclass(slots=True)
+class _Histogram:
+    """The counts of one object, the last event that was read, and the `state` of its leases at that time."""
+
+    cursor: str
+    state: tuple[str, int, int] | None = None
+    log: LeaseLog = field(default_factory=LeaseLog)
+    counts: list[int] = field(default_factory=lambda: [0] * (len(BOUNDS) + 1))
+    total_ms: int = 0
+
+
+class HoldTimes:
+    """Counts the leases that end while this replica is active. Its predecessor has counted the earlier ones."""
+
+    def __init__(self) -> None:
+        self._histograms: dict[ObjectRef, _Histogram] = {}
+        self._active_ms = 0
+
+    def follow(self, status: Status) -> Flow[None]:
+        """Count the leases of an object that have ended since the last call. Raises `Unavailable`."""
+        self._active_ms = self._active_ms or status.now_ms
+        if not isinstance(status, PermitStatus) or (isinstance(status, SemaphoreStatus) and status.spec.window_ms):
+            return
+        is_keyed, grants = status.spec.keyed, status.counters.get("grants", 0)
+        if status.ref not in self._histograms:
+            if not (is_keyed or grants or status.holders):
+                return
+            # A keyed object's status lists no holders, so only earlier events tell when they began.
+            self._histograms[status.ref] = _Histogram("0" if is_keyed else str(self._active_ms - 1))
+        histogram, state = self._histograms[status.ref], (status.epoch, grants, status.holders_total)
+        if state == histogram.state and not is_keyed:
+            return
+        for held in status.holders:
+            if ("", held.holder) not in histogram.log.open:
+                histogram.log.adopt("", held)
+        with suppress(Unreadable):  # a metric is no reason to report the object as broken
+            events = yield from objects.events(keys_of(status.ref), EVENTS_READ, histogram.cursor, of_keys=is_keyed)
+            self._count(histogram, events)
+        histogram.state = state
+        histogram.log.trim(LEASES_FOLLOWED)
+
+    def _count(self, histogram: _Histogram, events: Iterable[Event]) -> None:
+        for event in events:
+            histogram.cursor = event.id
+            for lease in histogram.log.play(event):
+                is_over = (lease.key, lease.holder) not in histogram.log.open
+                if is_over and lease.held_ms is not None and event.at_ms >= self._active_ms:
+                    histogram.counts[bisect_left(BOUNDS, lease.held_ms / 1000)] += 1
+                    histogram.total_ms += lease.held_ms
+
+    def forget(self, ref: ObjectRef) -> None:
+        """Remove the histogram of a deleted object."""
+        self._histograms.pop(ref, None)
+
+    def clear(self) -> None:
+        """Remove all histograms, because another replica is active now."""
+        self._histograms.clear()
+        self._active_ms = 0
+
+    def family(self, refs: Iterable[ObjectRef], labels: Sequence[str]) -> HistogramMetricFamily:
+        """Return the histograms of these objects. `labels` are the names for kind, namespace and name."""
+        family = HistogramMetricFamily("konductor_held_seconds", _HELP, labels=labels)
+        for ref in refs:
+            if histogram := self._histograms.get(ref):
+                buckets = list(zip((*map(str, BOUNDS), "+Inf"), accumulate(histogram.counts), strict=True))
+                family.add_metric((str(ref.kind), ref.namespace, ref.name), buckets, histogram.total_ms / 1000)
+        return family
