@@ -276,7 +276,19 @@ spec:
                     waitedFor:
                       description: The objects that it waited for when it failed, separated by spaces.
                       type: string
-              waiters: &id025
+                    isSuperseded:
+                      description: True if the onConflict of a mutex has ended it.
+                      type: boolean
+                    followsSuperseded:
+                      description: True if it ended in a wait for superseded work.
+                      type: boolean
+                    hasTriesLeft:
+                      description: True if its annotation last-try is false.
+                      type: boolean
+              isSuperseded: &id025
+                description: True if it has failed or cannot open, only because of superseded work.
+                type: boolean
+              waiters: &id026
                 description: The waiters.
                 type: array
                 items:
@@ -298,16 +310,16 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id026
+              counters: &id027
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              progress: &id027
+              progress: &id028
                 type: string
                 description: Arrivals and expected arrivals, such as 3/5.
-              blockedBy: &id028
+              blockedBy: &id029
                 type: string
                 description: The failed Job or pod without which it, or a key, cannot open.
               keys:
@@ -340,10 +352,11 @@ spec:
                     arrivals: *id022
                     missing: *id023
                     failures: *id024
-                    waiters: *id025
-                    counters: *id026
-                    progress: *id027
-                    blockedBy: *id028
+                    isSuperseded: *id025
+                    waiters: *id026
+                    counters: *id027
+                    progress: *id028
+                    blockedBy: *id029
               keysTotal:
                 type: integer
                 format: int64

@@ -68,6 +68,9 @@ spec:
                       - Job
                       - Pod
                       - Deployment
+                      - StatefulSet
+                      - DaemonSet
+                      - Service
                       - Barrier
                       - Semaphore
                       - Lease
@@ -92,7 +95,7 @@ spec:
                       type: string
                       maxLength: 1024
                     value:
-                      description: 'A minimum instead of the state: completions, replicas, arrivals or free permits.'
+                      description: 'A minimum instead of the state: completions, replicas, endpoints, arrivals or free permits.'
                       type: integer
                       format: int64
                       minimum: 1
@@ -101,46 +104,88 @@ spec:
                       description: The key of a keyed object, by default the gate's own if the object opens.
                       type: string
                       maxLength: 1024
+                    apiVersion:
+                      description: The API group and version of the kind.
+                      type: string
+                      maxLength: 1024
+                    kind:
+                      description: Any namespaced kind, in place of a type.
+                      type: string
+                      maxLength: 1024
+                    condition:
+                      description: With a kind, the condition that must be true, by default Ready.
+                      type: string
+                      maxLength: 1024
                   required:
-                  - type
                   - name
                   x-kubernetes-validations:
-                  - rule: self.type != 'Job' || !has(self.state) || self.state in ['Complete', 'Failed', 'Running', 'Active']
+                  - rule: 'has(self.type) ? !has(self.kind) && !has(self.apiVersion) && !has(self.condition) : has(self.kind)
+                      && !has(self.state)'
+                    message: write a type and optionally a state, or an apiVersion, a kind and optionally a condition
+                  - rule: '!has(self.type) || self.type != ''Job'' || !has(self.state) || self.state in [''Complete'', ''Failed'',
+                      ''Running'', ''Active'']'
                     message: the state of a Job is Complete, Failed or Running
-                  - rule: self.type != 'Pod' || !has(self.state) || self.state in ['Ready', 'Running', 'Succeeded', 'Failed']
+                  - rule: '!has(self.type) || self.type != ''Pod'' || !has(self.state) || self.state in [''Ready'', ''Running'',
+                      ''Succeeded'', ''Failed'']'
                     message: the state of a Pod is Ready, Running, Succeeded or Failed
-                  - rule: self.type != 'Deployment' || !has(self.state) || self.state in ['Available']
+                  - rule: '!has(self.type) || self.type != ''Deployment'' || !has(self.state) || self.state in [''Available'']'
                     message: the state of a Deployment is Available
-                  - rule: self.type != 'Barrier' || !has(self.state) || self.state in ['Open', 'Waiting', 'Failed', 'Closed']
+                  - rule: '!has(self.type) || self.type != ''StatefulSet'' || !has(self.state) || self.state in [''Ready'']'
+                    message: the state of a StatefulSet is Ready
+                  - rule: '!has(self.type) || self.type != ''DaemonSet'' || !has(self.state) || self.state in [''Ready'']'
+                    message: the state of a DaemonSet is Ready
+                  - rule: '!has(self.type) || self.type != ''Service'' || !has(self.state) || self.state in [''Ready'']'
+                    message: the state of a Service is Ready
+                  - rule: '!has(self.type) || self.type != ''Barrier'' || !has(self.state) || self.state in [''Open'', ''Waiting'',
+                      ''Failed'', ''Closed'']'
                     message: the state of a Barrier is Open, Waiting or Failed
-                  - rule: self.type != 'Semaphore' || !has(self.state) || self.state in ['Ready', 'Full', 'Paused', 'Available']
+                  - rule: '!has(self.type) || self.type != ''Semaphore'' || !has(self.state) || self.state in [''Ready'',
+                      ''Full'', ''Paused'', ''Available'']'
                     message: the state of a Semaphore is Ready, Full or Paused
-                  - rule: self.type != 'Lease' || !has(self.state) || self.state in ['Held', 'Available', 'Acquired']
+                  - rule: '!has(self.type) || self.type != ''Lease'' || !has(self.state) || self.state in [''Held'', ''Available'',
+                      ''Acquired'']'
                     message: the state of a Lease is Held or Available
-                  - rule: self.type != 'Mutex' || !has(self.state) || self.state in ['Unlocked', 'Locked']
+                  - rule: '!has(self.type) || self.type != ''Mutex'' || !has(self.state) || self.state in [''Unlocked'', ''Locked'']'
                     message: the state of a Mutex is Unlocked or Locked
-                  - rule: self.type != 'RWMutex' || !has(self.state) || self.state in ['Unlocked', 'ReadLocked', 'WriteLocked']
+                  - rule: '!has(self.type) || self.type != ''RWMutex'' || !has(self.state) || self.state in [''Unlocked'',
+                      ''ReadLocked'', ''WriteLocked'']'
                     message: the state of an RWMutex is Unlocked, ReadLocked or WriteLocked
-                  - rule: self.type != 'Once' || !has(self.state) || self.state in ['Done', 'Running', 'Pending']
+                  - rule: '!has(self.type) || self.type != ''Once'' || !has(self.state) || self.state in [''Done'', ''Running'',
+                      ''Pending'']'
                     message: the state of a Once is Done, Running or Pending
-                  - rule: self.type != 'WaitGroup' || !has(self.state) || self.state in ['Done', 'Waiting', 'Idle', 'Zero',
-                      'NonZero']
+                  - rule: '!has(self.type) || self.type != ''WaitGroup'' || !has(self.state) || self.state in [''Done'', ''Waiting'',
+                      ''Idle'', ''Zero'', ''NonZero'']'
                     message: the state of a WaitGroup is Done, Waiting or Idle
-                  - rule: self.type != 'Gate' || !has(self.state) || self.state in ['Open', 'Closed', 'Waiting', 'Failed']
+                  - rule: '!has(self.type) || self.type != ''Gate'' || !has(self.state) || self.state in [''Open'', ''Closed'',
+                      ''Waiting'', ''Failed'']'
                     message: the state of a Gate is Open, Closed, Waiting or Failed
-                  - rule: '!has(self.value) || self.type in [''Job'', ''Deployment'', ''Barrier'', ''Semaphore'']'
-                    message: 'a value goes with Job, Deployment, Barrier or Semaphore: only they count something'
-                  - rule: '!has(self.key) || self.type in [''Barrier'', ''Semaphore'', ''Lease'', ''Mutex'', ''RWMutex'',
-                      ''Once'', ''WaitGroup'', ''Gate'']'
+                  - rule: '!has(self.value) || !has(self.type) || self.type in [''Job'', ''Deployment'', ''StatefulSet'',
+                      ''DaemonSet'', ''Service'', ''Barrier'', ''Semaphore'']'
+                    message: 'a value goes with Job, Deployment, StatefulSet, DaemonSet, Service, Barrier or Semaphore: only
+                      they count something'
+                  - rule: '!has(self.key) || !has(self.type) || self.type in [''Barrier'', ''Semaphore'', ''Lease'', ''Mutex'',
+                      ''RWMutex'', ''Once'', ''WaitGroup'', ''Gate'']'
                     message: 'a key goes with Konductor''s own kinds: only they have keys'
-                  - rule: '!has(self.value) || self.type != ''Job'' || !has(self.state) || self.state in [''Complete'']'
+                  - rule: '!has(self.value) || !has(self.type) || self.type != ''Job'' || !has(self.state) || self.state in
+                      [''Complete'']'
                     message: 'the value of a Job goes with the state Complete: it is the least of its completions'
-                  - rule: '!has(self.value) || self.type != ''Deployment'' || !has(self.state) || self.state in [''Available'']'
+                  - rule: '!has(self.value) || !has(self.type) || self.type != ''Deployment'' || !has(self.state) || self.state
+                      in [''Available'']'
                     message: 'the value of a Deployment goes with the state Available: it is the least of its available replicas'
-                  - rule: '!has(self.value) || self.type != ''Barrier'' || !has(self.state) || self.state in [''Open'']'
+                  - rule: '!has(self.value) || !has(self.type) || self.type != ''StatefulSet'' || !has(self.state) || self.state
+                      in [''Ready'']'
+                    message: 'the value of a StatefulSet goes with the state Ready: it is the least of its ready replicas'
+                  - rule: '!has(self.value) || !has(self.type) || self.type != ''DaemonSet'' || !has(self.state) || self.state
+                      in [''Ready'']'
+                    message: 'the value of a DaemonSet goes with the state Ready: it is the least of its available pods'
+                  - rule: '!has(self.value) || !has(self.type) || self.type != ''Service'' || !has(self.state) || self.state
+                      in [''Ready'']'
+                    message: 'the value of a Service goes with the state Ready: it is the least of its ready endpoints'
+                  - rule: '!has(self.value) || !has(self.type) || self.type != ''Barrier'' || !has(self.state) || self.state
+                      in [''Open'']'
                     message: 'the value of a Barrier goes with the state Open: it is the least of its arrivals'
-                  - rule: '!has(self.value) || self.type != ''Semaphore'' || !has(self.state) || self.state in [''Ready'',
-                      ''Available'']'
+                  - rule: '!has(self.value) || !has(self.type) || self.type != ''Semaphore'' || !has(self.state) || self.state
+                      in [''Ready'', ''Available'']'
                     message: 'the value of a Semaphore goes with the state Ready: it is the least of its free permits'
               timeout:
                 description: The gate fails if it is not open this long after it was created or reset.
@@ -313,7 +358,16 @@ spec:
                     message:
                       description: The state of the object.
                       type: string
-              waiters: &id018
+                    remedy:
+                      description: What to do if the object's kind cannot be read.
+                      type: string
+              isSuperseded: &id018
+                description: True if it has failed or cannot open, only because of superseded work.
+                type: boolean
+              supersededChecks: &id019
+                description: The indexes of the checks that superseded work leaves unmet, separated by spaces.
+                type: string
+              waiters: &id020
                 description: The waiters.
                 type: array
                 items:
@@ -335,13 +389,13 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id019
+              counters: &id021
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              progress: &id020
+              progress: &id022
                 type: string
                 description: Conditions met of all conditions, such as 2/3.
               keys:
@@ -370,6 +424,9 @@ spec:
                             - Job
                             - Pod
                             - Deployment
+                            - StatefulSet
+                            - DaemonSet
+                            - Service
                             - Barrier
                             - Semaphore
                             - Lease
@@ -394,7 +451,8 @@ spec:
                             type: string
                             maxLength: 1024
                           value:
-                            description: 'A minimum instead of the state: completions, replicas, arrivals or free permits.'
+                            description: 'A minimum instead of the state: completions, replicas, endpoints, arrivals or free
+                              permits.'
                             type: integer
                             format: int64
                             minimum: 1
@@ -403,52 +461,20 @@ spec:
                             description: The key of a keyed object, by default the gate's own if the object opens.
                             type: string
                             maxLength: 1024
+                          apiVersion:
+                            description: The API group and version of the kind.
+                            type: string
+                            maxLength: 1024
+                          kind:
+                            description: Any namespaced kind, in place of a type.
+                            type: string
+                            maxLength: 1024
+                          condition:
+                            description: With a kind, the condition that must be true, by default Ready.
+                            type: string
+                            maxLength: 1024
                         required:
-                        - type
                         - name
-                        x-kubernetes-validations:
-                        - rule: self.type != 'Job' || !has(self.state) || self.state in ['Complete', 'Failed', 'Running',
-                            'Active']
-                          message: the state of a Job is Complete, Failed or Running
-                        - rule: self.type != 'Pod' || !has(self.state) || self.state in ['Ready', 'Running', 'Succeeded',
-                            'Failed']
-                          message: the state of a Pod is Ready, Running, Succeeded or Failed
-                        - rule: self.type != 'Deployment' || !has(self.state) || self.state in ['Available']
-                          message: the state of a Deployment is Available
-                        - rule: self.type != 'Barrier' || !has(self.state) || self.state in ['Open', 'Waiting', 'Failed',
-                            'Closed']
-                          message: the state of a Barrier is Open, Waiting or Failed
-                        - rule: self.type != 'Semaphore' || !has(self.state) || self.state in ['Ready', 'Full', 'Paused',
-                            'Available']
-                          message: the state of a Semaphore is Ready, Full or Paused
-                        - rule: self.type != 'Lease' || !has(self.state) || self.state in ['Held', 'Available', 'Acquired']
-                          message: the state of a Lease is Held or Available
-                        - rule: self.type != 'Mutex' || !has(self.state) || self.state in ['Unlocked', 'Locked']
-                          message: the state of a Mutex is Unlocked or Locked
-                        - rule: self.type != 'RWMutex' || !has(self.state) || self.state in ['Unlocked', 'ReadLocked', 'WriteLocked']
-                          message: the state of an RWMutex is Unlocked, ReadLocked or WriteLocked
-                        - rule: self.type != 'Once' || !has(self.state) || self.state in ['Done', 'Running', 'Pending']
-                          message: the state of a Once is Done, Running or Pending
-                        - rule: self.type != 'WaitGroup' || !has(self.state) || self.state in ['Done', 'Waiting', 'Idle',
-                            'Zero', 'NonZero']
-                          message: the state of a WaitGroup is Done, Waiting or Idle
-                        - rule: self.type != 'Gate' || !has(self.state) || self.state in ['Open', 'Closed', 'Waiting', 'Failed']
-                          message: the state of a Gate is Open, Closed, Waiting or Failed
-                        - rule: '!has(self.value) || self.type in [''Job'', ''Deployment'', ''Barrier'', ''Semaphore'']'
-                          message: 'a value goes with Job, Deployment, Barrier or Semaphore: only they count something'
-                        - rule: '!has(self.key) || self.type in [''Barrier'', ''Semaphore'', ''Lease'', ''Mutex'', ''RWMutex'',
-                            ''Once'', ''WaitGroup'', ''Gate'']'
-                          message: 'a key goes with Konductor''s own kinds: only they have keys'
-                        - rule: '!has(self.value) || self.type != ''Job'' || !has(self.state) || self.state in [''Complete'']'
-                          message: 'the value of a Job goes with the state Complete: it is the least of its completions'
-                        - rule: '!has(self.value) || self.type != ''Deployment'' || !has(self.state) || self.state in [''Available'']'
-                          message: 'the value of a Deployment goes with the state Available: it is the least of its available
-                            replicas'
-                        - rule: '!has(self.value) || self.type != ''Barrier'' || !has(self.state) || self.state in [''Open'']'
-                          message: 'the value of a Barrier goes with the state Open: it is the least of its arrivals'
-                        - rule: '!has(self.value) || self.type != ''Semaphore'' || !has(self.state) || self.state in [''Ready'',
-                            ''Available'']'
-                          message: 'the value of a Semaphore goes with the state Ready: it is the least of its free permits'
                     timeout: *id007
                     keyed: *id008
                     keyTTL: *id009
@@ -460,9 +486,11 @@ spec:
                     failedAt: *id015
                     reason: *id016
                     checks: *id017
-                    waiters: *id018
-                    counters: *id019
-                    progress: *id020
+                    isSuperseded: *id018
+                    supersededChecks: *id019
+                    waiters: *id020
+                    counters: *id021
+                    progress: *id022
               keysTotal:
                 type: integer
                 format: int64

@@ -79,6 +79,12 @@ spec:
                 type: string
                 pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxHold:
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+                pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
               onConflict:
                 description: What a request does that finds the mutex held. With Queue, the default, it waits. With Skip it
                   ends at once. With KeepNewest it waits, and ends all older waiters. With Replace it also asks the holder
@@ -111,6 +117,12 @@ spec:
                 || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
                 <= duration(''87600h''))'
               message: maxBypass must be at most ten years (87600h)
+            - rule: '!has(self.maxHold) || self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxHold must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for
+                1d, 168h for 1w'
+            - rule: '!has(self.maxHold) || !self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.maxHold)
+                >= duration(''1s'') && duration(self.maxHold) <= duration(''87600h''))'
+              message: maxHold must be at least 1s; maxHold must be at most ten years (87600h)
           status:
             type: object
             description: The state that the controller observed last.
@@ -139,7 +151,11 @@ spec:
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
                   forever is no limit.
                 type: string
-              onConflict: &id009
+              maxHold: &id009
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+              onConflict: &id010
                 description: What a request does that finds the mutex held. With Queue, the default, it waits. With Skip it
                   ends at once. With KeepNewest it waits, and ends all older waiters. With Replace it also asks the holder
                   to stop.
@@ -149,15 +165,15 @@ spec:
                 - Skip
                 - KeepNewest
                 - Replace
-              waiting: &id010
+              waiting: &id011
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id011
+              holdersTotal: &id012
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id012
+              holders: &id013
                 description: The holders.
                 type: array
                 items:
@@ -241,7 +257,15 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
-              waiters: &id013
+                    dueAt:
+                      description: The time at which it reaches maxHold.
+                      type: string
+                      format: date-time
+                    overdueAt:
+                      description: When it was asked to stop for maxHold.
+                      type: string
+                      format: date-time
+              waiters: &id014
                 description: The waiters.
                 type: array
                 items:
@@ -299,7 +323,7 @@ spec:
                           client:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
-              namespaces: &id014
+              namespaces: &id015
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -316,7 +340,7 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              holds: &id015
+              holds: &id016
                 description: The last 50 holds of the object and its keys, incomplete ones first.
                 type: array
                 items:
@@ -341,7 +365,7 @@ spec:
                       description: The run of its pods.
                       type: string
                     outcome:
-                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, MaxHoldExceeded, or Unknown.
                       type: string
                     since:
                       description: The time of its first request.
@@ -407,7 +431,7 @@ spec:
                     unlisted:
                       description: True if it has had pods that are not listed.
                       type: boolean
-              pauses: &id016
+              pauses: &id017
                 description: The pauses of the object and of the key, the one that ends last first.
                 type: array
                 items:
@@ -430,33 +454,55 @@ spec:
                       description: The end time; absent if it lasts until a resume.
                       type: string
                       format: date-time
-              counters: &id017
+              counters: &id018
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              newest: &id018
+              newest: &id019
                 description: With onConflict, the holder of the newest request.
                 type: string
-              newestAt: &id019
+              newestAt: &id020
                 description: The time of its Job, else that of the request.
                 type: string
                 format: date-time
-              newestUid: &id020
-                description: The uid of its Job or pod.
+              newestUid: &id021
+                description: The uid of its Job or pod, or its hold or task.
                 type: string
-              phase: &id021
+              holderOutdated: &id022
+                description: True if the holder is older than that, and not asked to stop.
+                type: boolean
+              competitors: &id023
+                description: With onConflict, the last 50 competitors.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    name:
+                      description: The holder of a hold, the uid of a Job or pod, or a task's name.
+                      type: string
+                    time:
+                      description: How new it is.
+                      type: string
+                      format: date-time
+                    hold:
+                      description: The hold that it has joined.
+                      type: string
+                    winner:
+                      description: The holder that has ended its request.
+                      type: string
+              phase: &id024
                 type: string
                 enum:
                 - Unlocked
                 - Locked
                 - Paused
                 description: Paused in a pause, Locked while it has a holder, else Unlocked.
-              holder: &id022
+              holder: &id025
                 type: string
                 description: The holder; absent if there is none.
-              token: &id023
+              token: &id026
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
@@ -473,21 +519,24 @@ spec:
                     keyed: *id006
                     keyTTL: *id007
                     maxBypass: *id008
-                    onConflict: *id009
-                    waiting: *id010
-                    holdersTotal: *id011
-                    holders: *id012
-                    waiters: *id013
-                    namespaces: *id014
-                    holds: *id015
-                    pauses: *id016
-                    counters: *id017
-                    newest: *id018
-                    newestAt: *id019
-                    newestUid: *id020
-                    phase: *id021
-                    holder: *id022
-                    token: *id023
+                    maxHold: *id009
+                    onConflict: *id010
+                    waiting: *id011
+                    holdersTotal: *id012
+                    holders: *id013
+                    waiters: *id014
+                    namespaces: *id015
+                    holds: *id016
+                    pauses: *id017
+                    counters: *id018
+                    newest: *id019
+                    newestAt: *id020
+                    newestUid: *id021
+                    holderOutdated: *id022
+                    competitors: *id023
+                    phase: *id024
+                    holder: *id025
+                    token: *id026
               keysTotal:
                 type: integer
                 format: int64

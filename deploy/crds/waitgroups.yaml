@@ -253,7 +253,19 @@ spec:
                     waitedFor:
                       description: The objects that it waited for when it failed, separated by spaces.
                       type: string
-              waiters: &id023
+                    isSuperseded:
+                      description: True if the onConflict of a mutex has ended it.
+                      type: boolean
+                    followsSuperseded:
+                      description: True if it ended in a wait for superseded work.
+                      type: boolean
+                    hasTriesLeft:
+                      description: True if its annotation last-try is false.
+                      type: boolean
+              isSuperseded: &id023
+                description: True if it has failed or cannot open, only because of superseded work.
+                type: boolean
+              waiters: &id024
                 description: The waiters.
                 type: array
                 items:
@@ -275,13 +287,13 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id024
+              counters: &id025
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              blockedBy: &id025
+              blockedBy: &id026
                 type: string
                 description: The failed Job or pod without which it, or a key, cannot open.
               keys:
@@ -312,9 +324,10 @@ spec:
                     members: *id020
                     missing: *id021
                     failures: *id022
-                    waiters: *id023
-                    counters: *id024
-                    blockedBy: *id025
+                    isSuperseded: *id023
+                    waiters: *id024
+                    counters: *id025
+                    blockedBy: *id026
               keysTotal:
                 type: integer
                 format: int64

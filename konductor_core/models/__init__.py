@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from konductor_core.models.gate import Check, Condition, GateOverride, GatePhase, GateSpec, GateStatus, GateVerdict
     from konductor_core.models.holds import Hold
     from konductor_core.models.lease import LeasePhase, LeaseSpec, LeaseStatus
-    from konductor_core.models.mutex import MutexPhase, MutexSpec, MutexStatus, OnConflict
+    from konductor_core.models.mutex import Competitor, MutexPhase, MutexSpec, MutexStatus, OnConflict
     from konductor_core.models.objects import Event, Listener, Status
     from konductor_core.models.once import OncePhase, OnceSpec, OnceStatus
     from konductor_core.models.pauses import Pause
@@ -36,6 +36,7 @@ __all__ = [
     "BarrierSpec",
     "BarrierStatus",
     "Check",
+    "Competitor",
     "Condition",
     "Event",
     "Failure",
@@ -88,7 +89,7 @@ _MODULES: Final = {
     "gate": "Check Condition GateOverride GatePhase GateSpec GateStatus GateVerdict",
     "holds": "Hold",
     "lease": "LeasePhase LeaseSpec LeaseStatus",
-    "mutex": "MutexPhase MutexSpec MutexStatus OnConflict",
+    "mutex": "Competitor MutexPhase MutexSpec MutexStatus OnConflict",
     "objects": "Event Listener Status",
     "once": "OncePhase OnceSpec OnceStatus",
     "pauses": "Pause",

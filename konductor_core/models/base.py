@@ -9,6 +9,7 @@ RFC 3339 text.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields
 from functools import cache
@@ -88,6 +89,7 @@ class Shape:
     `name` is the JSON name where it isn't the field's own in camelCase. `of` is the model of a list's items, and
     `maximum` how many there may be. With `sparse`, what is empty or false is left out of the JSON, and so is the
     default. An `endless` duration may be `forever`. No two parts have the same value in the field `unique`.
+    A choice with a `pattern` also takes the texts that match it, which manifests write in `_alternatives`.
     """
 
     form: Form
@@ -263,12 +265,13 @@ class Checked(Model):
     """The base of specs and their parts. The constructor checks every field, and their combination.
 
     `rules` tell the API server what `_cross_check` checks. The `ignored` fields are accepted with a warning, their
-    description.
+    description. `_alternatives` has the fields that a manifest may have in place of one; `from_dict` translates them.
     """
 
     __slots__ = ()
     rules: ClassVar[tuple[Rule, ...]] = ()
     ignored: ClassVar[Mapping[str, Shape]] = {}
+    _alternatives: ClassVar[Mapping[str, Mapping[str, Shape]]] = {}
 
     def __post_init__(self) -> None:
         for each in fields(self):
@@ -320,6 +323,7 @@ class Spec(Checked):
     """
 
     kind: ClassVar[Kind]
+    """The kind of the object."""
     about: ClassVar[str]
     _derived: ClassVar[tuple[str, ...]] = ()
     """Attributes that Redis stores with the fields."""
@@ -407,7 +411,7 @@ def _check(value: Any, shape: Shape, what: str) -> None:  # noqa: ANN401 - any f
             if not isinstance(value, bool):
                 raise InvalidInput(f"{what} {quoted(value)} is neither true nor false: write one of them")
         case "choice":
-            if value not in shape.choices:
+            if value not in shape.choices and not (shape.pattern and re.fullmatch(shape.pattern, str(value))):
                 raise InvalidInput(f"{what} {quoted(value)} is unknown: {_instead(value, shape.choices)}")
         case "name" | "namespace":
             _NAMES[shape.form](value, what)

@@ -117,8 +117,12 @@ def _spec(spec: type[Spec]) -> dict[str, Any]:
 def _checked(spec: type[Checked]) -> dict[str, Any]:
     properties = {json_name(each): _with_default(each, _property(shape_of(each))) for each in fields_of(spec)}
     properties |= {name: _property(shape) for name, shape in spec.ignored.items()}
+    alternatives = spec._alternatives  # noqa: SLF001 - hidden from users only
+    for shapes in alternatives.values():
+        properties |= {name: _property(shape) for name, shape in shapes.items()}
     schema: dict[str, Any] = {"type": "object", "properties": properties}
     required = [json_name(each) for each in fields_of(spec) if each.default is MISSING]
+    required = [name for name in required if name not in alternatives]
     if required:
         schema["required"] = required
     rules = [{"rule": rule.expression, "message": rule.message} for rule in spec.rules]
@@ -203,6 +207,10 @@ def _properties(model: type[Model]) -> dict[str, Any]:
 
 
 def _unbounded(schema: dict[str, Any]) -> dict[str, Any]:
+    # Rules in a list without bounds would use up the API server's budget for the whole CRD.
+    if "x-kubernetes-validations" in schema.get("items", ()):
+        item = {name: value for name, value in schema["items"].items() if name != "x-kubernetes-validations"}
+        schema = {**schema, "items": item}
     return {name: value for name, value in schema.items() if name not in _BOUNDS}
 
 

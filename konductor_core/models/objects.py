@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from konductor_core.models.base import Column, Model, count, internal, mapping, moment, slot_names, text
+from konductor_core.models.base import Column, Model, count, duration, internal, mapping, moment, slot_names, text
 from konductor_core.models.storing import restored
 from konductor_core.values.identity import Kind, ObjectRef
 
@@ -26,6 +26,7 @@ class Status(Model):
     """
 
     kind: ClassVar[Kind]
+    """The kind of the object."""
     columns: ClassVar[tuple[Column, ...]]
 
     name: str = field(metadata=text("Name of the object."))
@@ -39,6 +40,7 @@ class Status(Model):
     created_ms: int = field(metadata=moment("The time at which this epoch began.", name="createdAt") | restored())
     now_ms: int = field(metadata=moment("The server's time of this snapshot.", name="observedAt"))
     next_change_ms: int = field(metadata=internal())
+    """The next time at which the status changes without a call."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -127,6 +129,9 @@ class Event(Model):
     permits: int | None = field(default=None, metadata=count("The number of permits."))
     detail: str | None = field(default=None, metadata=text("Further details.", sparse=True))
     slots: tuple[str, ...] = field(default=(), metadata=slot_names("The slots of the grant."))
+    pod: str | None = field(default=None, metadata=text("The pod of the grant, unless it is the holder.", sparse=True))
+    waited_ms: int | None = field(default=None, metadata=duration("The wait before the grant, if there was one."))
+    limit: int | None = field(default=None, metadata=count("The permits of the key at the time of the grant."))
 
     @property
     def order(self) -> tuple[int, ...]:
@@ -136,6 +141,8 @@ class Event(Model):
     @property
     def until_ms(self) -> int | None:
         """The end of the lease that was granted, renewed or has expired; None for other events."""
+        if self.type == "overdue":  # its detail is a duration
+            return None
         return self._moment() if self.token or self.type in {"expired", "lapsed"} else None
 
     @property

@@ -360,7 +360,7 @@ def test_every_field_describes_itself(model: type[Model]) -> None:
     for each in fields(model):
         shape = shape_of(each)
         assert shape.form == "internal" or re.fullmatch(r"[A-Z].*\.", shape.description), each.name
-        is_fact = model is models.Failure and shape.form == "internal"  # other internal fields are times
+        is_fact = model in {models.Failure, models.Check} and shape.form == "internal"  # the others are times
         assert (shape.form in {"duration", "time", "internal"}) == (each.name.endswith("_ms") or is_fact), each.name
         assert (shape.of is not None) == (shape.form in {"list", "parts"})
 

@@ -91,11 +91,12 @@ def project(
         shown = max(keys.statuses, key=lambda each: (each.created_ms, each.key))
     document = _document(shown, before, room)
     if keys is not None:
-        document = {name: value for name, value in document.items() if name not in _LISTS}
+        document = {name: value for name, value in document.items() if name not in {*_LISTS, "competitors"}}
         document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_keys(keys, room)}
         if isinstance(status, PermitStatus) and status.holds:
             document["holds"] = _document(status, {}, room)["holds"]
-    if blocked := next(filter(None, map(_blocked_by, (shown, *(keys.statuses if keys else ())))), ""):
+    others = [key for key in (keys.statuses if keys else ()) if not _is_superseded(key)]
+    if blocked := next(filter(None, map(_blocked_by, sorted((shown, *others), key=_is_superseded))), ""):
         document["blockedBy"] = blocked
     document["observedGeneration"] = generation
     problem = problem or _lasting(before, document, generation)
@@ -109,6 +110,10 @@ def project(
     return document
 
 
+def _is_superseded(status: Status) -> bool:
+    return isinstance(status, BarrierStatus | WaitGroupStatus) and status.is_superseded
+
+
 def _blocked_by(status: Status) -> str:
     """Return the failed participant without which an object cannot open, or nothing."""
     if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
@@ -116,9 +121,10 @@ def _blocked_by(status: Status) -> str:
     spare = status.spec.expected - status.spec.needed if isinstance(status, BarrierStatus) else 0
     if sum(max(1, failure.lost) for failure in status.failures) <= spare:
         return ""
-    first, *others = sorted(status.failures, key=lambda failure: bool(failure.waited_for))
+    first, *others = sorted(status.failures, key=lambda failure: (not failure.needs_action, bool(failure.waited_for)))
     text = f"{first.shown[:100]}{f' and {len(others)} more' if others else ''}"
-    return f"{text} {'failed waiting' if first.waited_for else 'failed'}" + (f" ({status.key})" if status.key else "")
+    outcome = "failed waiting" if first.waited_for else "failed"
+    return f"{text} {outcome if first.needs_action else 'superseded'}" + (f" ({status.key})" if status.key else "")
 
 
 def _keys(keys: KeysStatus, room: int) -> dict[str, Any]:
@@ -130,6 +136,9 @@ def _keys(keys: KeysStatus, room: int) -> dict[str, Any]:
         for holder in row.get("holders", ()):
             holder.pop("expires", None)  # every renewal changes it
         rows.append(row)
+    if len(_cut(rows, room)) < len(rows):  # the leases of further keys matter more
+        for row in rows:
+            row.pop("competitors", None)
     longest = {"longestTTL": to_text(int(min(keys.longest_ms, MAX_MS)))} if keys.longest_ms else {}
     return {"keys": _cut(rows, room), "keysTotal": keys.total, "keysBusy": keys.busy, **longest}
 
@@ -146,7 +155,9 @@ def _document(status: Status, before: Mapping[str, Any], room: int) -> dict[str,
     if "holders" in document:
         # Redis has them in the order of their expiry, which every renewal changes.
         document["holders"].sort(key=lambda each: (each["since"], each["holder"]))
-    for name in [name for name in (*_LISTS, "failures", "holds") if isinstance(document.get(name), list)]:
+    for name in [
+        name for name in (*_LISTS, "failures", "holds", "competitors") if isinstance(document.get(name), list)
+    ]:
         document[name] = _cut(document[name], room)
     return document
 
@@ -244,8 +255,9 @@ def _barrier_conditions(status: BarrierStatus) -> list[_Condition]:
 
 def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_Condition]:
     """Return a condition with the first failures and their remedies, as long as there are any."""
-    message = "; ".join(each.sentence(status.namespace) for each in status.failures[:3])[:4_000]
-    reason = "JobFailed" if any(each.job for each in status.failures) else "PodFailed"
+    failures = [failure for failure in status.failures if failure.needs_action]
+    message = "; ".join(each.sentence(status.namespace) for each in failures[:3])[:4_000]
+    reason = "JobFailed" if any(each.job for each in failures) else "PodFailed"
     return [_Condition("ParticipantFailed", holds=True, reason=reason, message=message)] if message else []
 
 

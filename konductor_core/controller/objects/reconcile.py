@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.objects.limits import ObjectLimit
     from konductor_core.controller.observability.events import EventWriter
+    from konductor_core.controller.observability.hold_times import HoldTimes
     from konductor_core.controller.watches.view import View
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.kube_client import KubernetesClient
@@ -66,6 +67,7 @@ class Reconciler:
         store: Store,
         *,
         events: EventWriter,
+        hold_times: HoldTimes,
         restore: Callable[[str], Awaitable[None]],
         observe: Callable[[ObjectRef, Status | None], None],
         problem: Callable[[Status], Problem | None],
@@ -77,6 +79,7 @@ class Reconciler:
         self._api = api
         self._store = store
         self._events = events
+        self._hold_times = hold_times
         self._restore = restore
         self._observe = observe
         self._problem = problem
@@ -180,6 +183,7 @@ class Reconciler:
         self.degraded.pop(key, None)
         if status is None:
             return None
+        await self._store.run(self._hold_times.follow(status))
         more_events = await self._events.write(resource, status)
         next_change_ms = status.next_change_ms if keys is None else keys.next_change_ms
         if keys is not None and next_change_ms < 0 and getattr(status, "pause", None):
@@ -332,11 +336,15 @@ _UNKNOWN: Final = Problem("Unknown", "The object is absent.")
 
 
 def _with_phase_of(keys: KeysStatus | None, status: Status | None) -> Status | None:
-    """Return a keyed barrier in the phase of its newest run, for its alert. Its own timeout means nothing."""
+    """Return a keyed barrier in the phase of its newest run that is not superseded, for its alert.
+
+    Its own timeout means nothing.
+    """
     if keys is None or not isinstance(status, BarrierStatus):
         return status
-    newest = max(keys.statuses, key=lambda each: (each.created_ms, each.key), default=None)
-    return replace(status, phase=newest.phase if isinstance(newest, BarrierStatus) else "Waiting")
+    runs = [run for run in keys.statuses if isinstance(run, BarrierStatus) and not run.is_superseded]
+    newest = max(runs, key=lambda each: (each.created_ms, each.key), default=None)
+    return replace(status, phase=newest.phase if newest else "Waiting")
 
 
 def _is_applied(status: Status, resource: Resource, spec: Spec) -> bool:

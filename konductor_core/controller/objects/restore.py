@@ -19,10 +19,12 @@ from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.maintenance.restore import RecoveredState
-from konductor_core.models import STATUSES, BarrierSpec, Hold, LockSpec, Pause, SemaphoreSpec, Status
+from konductor_core.models import STATUSES, BarrierSpec, Failure, Hold, LockSpec, Pause, SemaphoreSpec, Status
 from konductor_core.models.base import fields_of, json_name, shape_of
+from konductor_core.models.pauses import SlotPause
 from konductor_core.models.storing import encode_status
 from konductor_core.pods.annotations import ENABLED_LABEL
+from konductor_core.values import legacy
 from konductor_core.values.durations import DEFAULT_TTL, to_ms, to_text
 from konductor_core.values.members import member_name
 from konductor_core.values.process import Owner
@@ -128,6 +130,10 @@ class Restore:
             return False
         if not await self._store.run(recovery.restore(keys_of(resource.key), spec, resource.own_labels, owner, state)):
             return False
+        for status in resource.status.get("keys") or [] if spec.keyed else [resource.status]:
+            if superseded := _superseded_participants(status):
+                keys = keys_of(resource.key._replace(key=status.get("key", "")))
+                await self._store.run(upkeep.report(keys, superseded, epoch=status["epoch"]))
         if losses:
             log.warning("%s: restored, but %s", resource.key, losses)
             self._degraded(resource.key, f"Redis had lost it, and {losses}")
@@ -217,8 +223,13 @@ def _with_leases(
         longest_ms = max(longest_ms, int(lease.setdefault("ttl", spec.ttl_ms)))
         if "supersededBy" in holder:
             stops = str(lease["token"])
+        elif status.get("holderOutdated"):
+            stops = legacy.deferred_stop(holder["token"])
     newest = Newest(moment_ms(status.get("newestAt")), status.get("newestUid", ""), stops, status.get("newest", ""))
     state.fields.update(latest=str(newest), paused=_stored_pause(status, status.get("key", "")))
+    if paused_slots := status.get("pausedSlots"):
+        lines = [SlotPause(slot=pause["slot"], **_pause_fields(pause)).line for pause in paused_slots]
+        state.fields["slotpauses"] = "\n".join(lines)
     losses = _unlisted(status, "holders", "leases", "have ended")
     if losses and isinstance(spec, SemaphoreSpec) and spec.slots:
         state = state._replace(delay_ms=longest_ms or DEFAULT_TTL)
@@ -230,10 +241,13 @@ def _stored_pause(status: Mapping[str, Any], key: str) -> str:
     """Return the pause of a key, or with an empty key that of the whole object; nothing if there is none."""
     for pause in status.get("pauses") or []:
         if pause.get("key", "") == key:
-            since_ms, until_ms = moment_ms(pause.get("since")), moment_ms(pause.get("until")) or None
-            reason, by = pause.get("reason", ""), pause.get("by", "")
-            return Pause(reason=reason, by=by, since_ms=since_ms, until_ms=until_ms).stored
+            return Pause(**_pause_fields(pause)).stored
     return ""
+
+
+def _pause_fields(pause: Mapping[str, Any]) -> dict[str, Any]:
+    since_ms, until_ms = moment_ms(pause.get("since")), moment_ms(pause.get("until")) or None
+    return {"reason": pause.get("reason", ""), "by": pause.get("by", ""), "since_ms": since_ms, "until_ms": until_ms}
 
 
 def _member(member: Mapping[str, str]) -> str:
@@ -256,3 +270,16 @@ def _losses_of_latch(status: Mapping[str, Any]) -> list[str]:
     if status.get("cycle", 1) > 1:
         losses.append("the arrivals of its earlier cycles are lost")
     return [loss for loss in losses if loss]
+
+
+def _superseded_participants(status: Mapping[str, Any]) -> list[upkeep.Expected]:
+    """Return the failures of a latch that only superseded work keeps closed. Without them, its timeout would alert."""
+    if not status.get("isSuperseded"):
+        return []
+    participants = []
+    for row in status.get("failures") or []:
+        values = {field.name: row[json_name(field)] for field in fields_of(Failure) if json_name(field) in row}
+        values["at_ms"] = moment_ms(row["at"])
+        failure = Failure(**values)
+        participants.append(upkeep.Expected(failure.id, failure.name, failure, failure.lost, is_final=False))
+    return participants

@@ -35,7 +35,7 @@ def health(resource: dict[str, Any] | None) -> str:
 
 async def test_a_sync_wave_waits_for_a_gate(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
-        await stage.api.apply(Kind.BARRIER, "tables", {"expected": 1})
+        await stage.api.apply(Kind.BARRIER, "tables", {"keyed": True, "expected": 1})
         await stage.api.apply(Kind.GATE, "tables-loaded", GATE["spec"])
 
         def state() -> str:
@@ -44,7 +44,7 @@ async def test_a_sync_wave_waits_for_a_gate(any_server: Server) -> None:
         assert state() == "Progressing"
         await stage.shown("tables-loaded", Kind.GATE, phase="Waiting", progress="0/1")
         assert state() == "Progressing"
-        await stage.konductor.barrier("tables").arrive("load")
+        await stage.konductor.barrier("tables", key="v2").arrive("load")
         await eventually(lambda: state() == "Healthy", "the gate is healthy")
 
 

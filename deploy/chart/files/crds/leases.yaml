@@ -82,6 +82,12 @@ spec:
                 type: string
                 pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxHold:
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+                pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
               priority:
                 description: 'This has no effect. A request has a priority: konductor.io/priority, or --priority.'
                 type: integer
@@ -110,6 +116,12 @@ spec:
                 || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
                 <= duration(''87600h''))'
               message: maxBypass must be at most ten years (87600h)
+            - rule: '!has(self.maxHold) || self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxHold must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for
+                1d, 168h for 1w'
+            - rule: '!has(self.maxHold) || !self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.maxHold)
+                >= duration(''1s'') && duration(self.maxHold) <= duration(''87600h''))'
+              message: maxHold must be at least 1s; maxHold must be at most ten years (87600h)
           status:
             type: object
             description: The state that the controller observed last.
@@ -138,15 +150,19 @@ spec:
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
                   forever is no limit.
                 type: string
-              waiting: &id009
+              maxHold: &id009
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+              waiting: &id010
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id010
+              holdersTotal: &id011
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id011
+              holders: &id012
                 description: The holders.
                 type: array
                 items:
@@ -230,7 +246,15 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
-              waiters: &id012
+                    dueAt:
+                      description: The time at which it reaches maxHold.
+                      type: string
+                      format: date-time
+                    overdueAt:
+                      description: When it was asked to stop for maxHold.
+                      type: string
+                      format: date-time
+              waiters: &id013
                 description: The waiters.
                 type: array
                 items:
@@ -288,7 +312,7 @@ spec:
                           client:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
-              namespaces: &id013
+              namespaces: &id014
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -305,7 +329,7 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              holds: &id014
+              holds: &id015
                 description: The last 50 holds of the object and its keys, incomplete ones first.
                 type: array
                 items:
@@ -330,7 +354,7 @@ spec:
                       description: The run of its pods.
                       type: string
                     outcome:
-                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, MaxHoldExceeded, or Unknown.
                       type: string
                     since:
                       description: The time of its first request.
@@ -396,7 +420,7 @@ spec:
                     unlisted:
                       description: True if it has had pods that are not listed.
                       type: boolean
-              pauses: &id015
+              pauses: &id016
                 description: The pauses of the object and of the key, the one that ends last first.
                 type: array
                 items:
@@ -419,35 +443,35 @@ spec:
                       description: The end time; absent if it lasts until a resume.
                       type: string
                       format: date-time
-              counters: &id016
+              counters: &id017
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              renewals: &id017
+              renewals: &id018
                 description: The number of renewals.
                 type: integer
                 format: int64
-              transitions: &id018
+              transitions: &id019
                 description: The number of changes from one holder to another.
                 type: integer
                 format: int64
-              phase: &id019
+              phase: &id020
                 type: string
                 enum:
                 - Available
                 - Held
                 - Paused
                 description: Paused in a pause, Held while it has a holder, else Available.
-              holder: &id020
+              holder: &id021
                 type: string
                 description: The holder; absent if there is none.
-              token: &id021
+              token: &id022
                 type: integer
                 format: int64
                 description: The fencing token of its grant.
-              expires: &id022
+              expires: &id023
                 type: string
                 format: date-time
                 description: The earliest expiry of the lease; absent if it never expires.
@@ -464,20 +488,21 @@ spec:
                     keyed: *id006
                     keyTTL: *id007
                     maxBypass: *id008
-                    waiting: *id009
-                    holdersTotal: *id010
-                    holders: *id011
-                    waiters: *id012
-                    namespaces: *id013
-                    holds: *id014
-                    pauses: *id015
-                    counters: *id016
-                    renewals: *id017
-                    transitions: *id018
-                    phase: *id019
-                    holder: *id020
-                    token: *id021
-                    expires: *id022
+                    maxHold: *id009
+                    waiting: *id010
+                    holdersTotal: *id011
+                    holders: *id012
+                    waiters: *id013
+                    namespaces: *id014
+                    holds: *id015
+                    pauses: *id016
+                    counters: *id017
+                    renewals: *id018
+                    transitions: *id019
+                    phase: *id020
+                    holder: *id021
+                    token: *id022
+                    expires: *id023
               keysTotal:
                 type: integer
                 format: int64

@@ -217,6 +217,14 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
+                    dueAt:
+                      description: The time at which it reaches maxHold.
+                      type: string
+                      format: date-time
+                    overdueAt:
+                      description: When it was asked to stop for maxHold.
+                      type: string
+                      format: date-time
               waiters: &id012
                 description: The waiters.
                 type: array
@@ -317,7 +325,7 @@ spec:
                       description: The run of its pods.
                       type: string
                     outcome:
-                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, MaxHoldExceeded, or Unknown.
                       type: string
                     since:
                       description: The time of its first request.

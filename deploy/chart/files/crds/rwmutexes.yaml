@@ -82,6 +82,12 @@ spec:
                 type: string
                 pattern: ^(forever|0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxHold:
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+                pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
             x-kubernetes-validations:
             - rule: '!has(self.keyTTL) || self.keyed'
               message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
@@ -104,6 +110,12 @@ spec:
                 || (self.maxBypass == ''forever'' || duration(self.maxBypass) >= duration(''0s'') && duration(self.maxBypass)
                 <= duration(''87600h''))'
               message: maxBypass must be at most ten years (87600h)
+            - rule: '!has(self.maxHold) || self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxHold must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for
+                1d, 168h for 1w'
+            - rule: '!has(self.maxHold) || !self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.maxHold)
+                >= duration(''1s'') && duration(self.maxHold) <= duration(''87600h''))'
+              message: maxHold must be at least 1s; maxHold must be at most ten years (87600h)
           status:
             type: object
             description: The state that the controller observed last.
@@ -132,15 +144,19 @@ spec:
                 description: No request passes a waiter that is older than this, whatever its priority. The default is 1m;
                   forever is no limit.
                 type: string
-              waiting: &id009
+              maxHold: &id009
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+              waiting: &id010
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id010
+              holdersTotal: &id011
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id011
+              holders: &id012
                 description: The holders.
                 type: array
                 items:
@@ -224,7 +240,15 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
-              waiters: &id012
+                    dueAt:
+                      description: The time at which it reaches maxHold.
+                      type: string
+                      format: date-time
+                    overdueAt:
+                      description: When it was asked to stop for maxHold.
+                      type: string
+                      format: date-time
+              waiters: &id013
                 description: The waiters.
                 type: array
                 items:
@@ -282,7 +306,7 @@ spec:
                           client:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
-              namespaces: &id013
+              namespaces: &id014
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -299,7 +323,7 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              holds: &id014
+              holds: &id015
                 description: The last 50 holds of the object and its keys, incomplete ones first.
                 type: array
                 items:
@@ -324,7 +348,7 @@ spec:
                       description: The run of its pods.
                       type: string
                     outcome:
-                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, MaxHoldExceeded, or Unknown.
                       type: string
                     since:
                       description: The time of its first request.
@@ -390,7 +414,7 @@ spec:
                     unlisted:
                       description: True if it has had pods that are not listed.
                       type: boolean
-              pauses: &id015
+              pauses: &id016
                 description: The pauses of the object and of the key, the one that ends last first.
                 type: array
                 items:
@@ -413,13 +437,13 @@ spec:
                       description: The end time; absent if it lasts until a resume.
                       type: string
                       format: date-time
-              counters: &id016
+              counters: &id017
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              phase: &id017
+              phase: &id018
                 type: string
                 enum:
                 - Unlocked
@@ -427,10 +451,10 @@ spec:
                 - WriteLocked
                 - Paused
                 description: Paused in a pause, WriteLocked with a writer, ReadLocked with readers.
-              writer: &id018
+              writer: &id019
                 type: string
                 description: The writer; absent if there is none.
-              readers: &id019
+              readers: &id020
                 type: integer
                 format: int64
                 description: The number of readers.
@@ -447,17 +471,18 @@ spec:
                     keyed: *id006
                     keyTTL: *id007
                     maxBypass: *id008
-                    waiting: *id009
-                    holdersTotal: *id010
-                    holders: *id011
-                    waiters: *id012
-                    namespaces: *id013
-                    holds: *id014
-                    pauses: *id015
-                    counters: *id016
-                    phase: *id017
-                    writer: *id018
-                    readers: *id019
+                    maxHold: *id009
+                    waiting: *id010
+                    holdersTotal: *id011
+                    holders: *id012
+                    waiters: *id013
+                    namespaces: *id014
+                    holds: *id015
+                    pauses: *id016
+                    counters: *id017
+                    phase: *id018
+                    writer: *id019
+                    readers: *id020
               keysTotal:
                 type: integer
                 format: int64

@@ -147,6 +147,12 @@ spec:
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
+              maxHold:
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+                pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
+                maxLength: 32
             x-kubernetes-validations:
             - rule: '!has(self.keyTTL) || self.keyed'
               message: 'keyTTL is for keyed objects only: set keyed, or leave keyTTL out'
@@ -156,6 +162,8 @@ spec:
               message: 'permits exceeds the number of slots: leave permits out, or name more slots'
             - rule: '!has(self.slots) || size(self.slots) == 0 || !has(self.window)'
               message: 'slots cannot have a window, because nothing is held in one: use two semaphores in one request'
+            - rule: '!has(self.maxHold) || !has(self.window)'
+              message: 'maxHold cannot have a window, because nothing is held in one: take one of them out'
             - rule: '!has(self.slots) || size(self.slots) == 0 || !self.keyed'
               message: 'slots cannot be keyed, because each key would hand out the same ones: use two semaphores in one request'
             - rule: '!has(self.overrides) || size(self.overrides) == 0 || self.keyed'
@@ -185,6 +193,12 @@ spec:
             - rule: '!has(self.keyTTL) || !self.keyTTL.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.keyTTL)
                 >= duration(''1s'') && duration(self.keyTTL) <= duration(''87600h''))'
               message: keyTTL must be at least 1s; keyTTL must be at most ten years (87600h)
+            - rule: '!has(self.maxHold) || self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'')'
+              message: 'maxHold must be a duration like 30s, 1h30m or 500ms, in lower case and without spaces: write 24h for
+                1d, 168h for 1w'
+            - rule: '!has(self.maxHold) || !self.maxHold.matches(r''^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$'') || (duration(self.maxHold)
+                >= duration(''1s'') && duration(self.maxHold) <= duration(''87600h''))'
+              message: maxHold must be at least 1s; maxHold must be at most ten years (87600h)
           status:
             type: object
             description: The state that the controller observed last.
@@ -260,15 +274,19 @@ spec:
                 description: A key is forgotten this long after its last use. The default is 1h for semaphores, locks and
                   leases; otherwise 168h.
                 type: string
-              waiting: &id015
+              maxHold: &id015
+                description: The longest time from a grant until its holder is stopped and counts as failed. The default is
+                  no limit.
+                type: string
+              waiting: &id016
                 description: The number of queued requests.
                 type: integer
                 format: int64
-              holdersTotal: &id016
+              holdersTotal: &id017
                 description: The number of leases, listed or not.
                 type: integer
                 format: int64
-              holders: &id017
+              holders: &id018
                 description: The holders.
                 type: array
                 items:
@@ -349,7 +367,15 @@ spec:
                     supersededBy:
                       description: The newer holder that has asked it to stop.
                       type: string
-              waiters: &id018
+                    dueAt:
+                      description: The time at which it reaches maxHold.
+                      type: string
+                      format: date-time
+                    overdueAt:
+                      description: When it was asked to stop for maxHold.
+                      type: string
+                      format: date-time
+              waiters: &id019
                 description: The waiters.
                 type: array
                 items:
@@ -407,7 +433,7 @@ spec:
                           client:
                             description: The ID of the client, unless it is the pod itself.
                             type: string
-              namespaces: &id019
+              namespaces: &id020
                 description: Use and waits by namespace, if it is shared or has maxPerNamespace.
                 type: array
                 items:
@@ -424,7 +450,7 @@ spec:
                       description: The number of its queued requests.
                       type: integer
                       format: int64
-              holds: &id020
+              holds: &id021
                 description: The last 50 holds of the object and its keys, incomplete ones first.
                 type: array
                 items:
@@ -449,7 +475,7 @@ spec:
                       description: The run of its pods.
                       type: string
                     outcome:
-                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, or Unknown.
+                      description: The end of its barrier (Opened, Failed, Deleted), JobEnded, MaxHoldExceeded, or Unknown.
                       type: string
                     since:
                       description: The time of its first request.
@@ -515,7 +541,7 @@ spec:
                     unlisted:
                       description: True if it has had pods that are not listed.
                       type: boolean
-              pauses: &id021
+              pauses: &id022
                 description: The pauses of the object and of the key, the one that ends last first.
                 type: array
                 items:
@@ -538,24 +564,50 @@ spec:
                       description: The end time; absent if it lasts until a resume.
                       type: string
                       format: date-time
-              counters: &id022
+              counters: &id023
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              inUse: &id023
+              inUse: &id024
                 description: The number of permits held, or of those that started within the window.
                 type: integer
                 format: int64
-              phase: &id024
+              pausedSlots: &id025
+                description: The slots that are not granted at present.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    key:
+                      description: The paused key; absent if the whole object is paused.
+                      type: string
+                    reason:
+                      description: The reason that was given.
+                      type: string
+                    by:
+                      description: The pod or user that paused it.
+                      type: string
+                    since:
+                      description: The start time.
+                      type: string
+                      format: date-time
+                    until:
+                      description: The end time; absent if it lasts until a resume.
+                      type: string
+                      format: date-time
+                    slot:
+                      description: The paused slot.
+                      type: string
+              phase: &id026
                 type: string
                 enum:
                 - Ready
                 - Full
                 - Paused
                 description: Paused in a pause or without permits, Full when all are in use, else Ready.
-              available: &id025
+              available: &id027
                 type: integer
                 format: int64
                 description: The number of free permits.
@@ -578,17 +630,19 @@ spec:
                     overrides: *id012
                     keyed: *id013
                     keyTTL: *id014
-                    waiting: *id015
-                    holdersTotal: *id016
-                    holders: *id017
-                    waiters: *id018
-                    namespaces: *id019
-                    holds: *id020
-                    pauses: *id021
-                    counters: *id022
-                    inUse: *id023
-                    phase: *id024
-                    available: *id025
+                    maxHold: *id015
+                    waiting: *id016
+                    holdersTotal: *id017
+                    holders: *id018
+                    waiters: *id019
+                    namespaces: *id020
+                    holds: *id021
+                    pauses: *id022
+                    counters: *id023
+                    inUse: *id024
+                    pausedSlots: *id025
+                    phase: *id026
+                    available: *id027
               keysTotal:
                 type: integer
                 format: int64
