@@ -8,7 +8,7 @@ import click
 
 from koncli.arguments.parameters import Checked
 from koncli.arguments.usage import Command
-from koncli.output.formats import unbroken
+from koncli.output.formats import GREY, unbroken
 from konductor_core.values.names import check_holder
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ def explain(app: App, subject: str | None) -> None:
     """
     if subject is None:
         stuck = app.client().stuck()
-        nothing = f"nothing waits in namespace {stuck.namespace}"
+        nothing = _nothing(stuck)
         app.out.show(stuck.to_dict, lambda: _overview(app, stuck), [_name(each) for each in stuck.stuck], empty=nothing)
         return
     found = app.client().explain(subject)
@@ -65,8 +65,19 @@ def _name(stuck: Stuck) -> str:
 
 
 def _overview(app: App, found: Overview) -> str:
-    """Return the causes, then a line for each object that is waited for."""
-    return _page(app, found, [unbroken(each.text) for each in found.stuck if not each.deadlock])
+    """Return the causes, then a line for each object that is waited for, and one for all superseded work."""
+    from konductor_core.explain.live.sentences import superseded
+
+    lines = [unbroken(each.text) for each in found.stuck if not each.deadlock]
+    if found.superseded:
+        if not found.stuck and not found.causes:
+            lines.append(_nothing(found))
+        lines.append(app.out.paint(unbroken(superseded(found.superseded)), GREY))
+    return _page(app, found, lines)
+
+
+def _nothing(found: Overview) -> str:
+    return f"nothing waits in namespace {found.namespace}"
 
 
 def _text(app: App, found: Explanation) -> str:
@@ -86,4 +97,6 @@ def _page(app: App, found: Explanation | Overview, details: list[str]) -> str:
 
 def _card(app: App, cause: Cause, now_ms: int, *, is_whole: bool) -> list[str]:
     lines = [f"{label:<8} {unbroken(text)}" for label, text in cause.rows(now_ms, is_whole=is_whole)]
+    if cause.is_over:
+        return [app.out.paint(line, GREY) for line in lines]
     return [app.out.paint(lines[0], "red" if cause.needs_action else "yellow"), *lines[1:]]

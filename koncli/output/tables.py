@@ -67,6 +67,11 @@ class View:
         return "\n\n".join([out.fields(pairs), *self.tables(status, out)])
 
 
+def phase_of(status: Status) -> str:
+    """Return the phase for people. JSON has the stored one, also for an object that is superseded."""
+    return "Superseded" if getattr(status, "is_superseded", False) else str(status.phase)
+
+
 def age(status: Status) -> str:
     """Return how long the object has existed, by the server's clock."""
     return about(max(0, status.now_ms - status.created_ms))
@@ -91,13 +96,14 @@ def until(status: Status, at_ms: int | None) -> str:
 
 
 def pause_fields(status: Status) -> Fields:
-    """Return a field for each pause of an object."""
+    """Return a field for each pause of an object, and of its slots."""
+    pauses = [(f"Slot {pause.slot} paused", pause) for pause in getattr(status, "paused_slots", ())]
+    for pause in getattr(status, "pauses", ()):
+        label = "Paused" if pause.key == status.key else "All keys paused"
+        pauses.append((label, pause))
     return [
-        (
-            "Paused" if pause.key == status.key else "All keys paused",
-            f"{pause.describe(status.now_ms).removeprefix('paused ')}, by {one_line(pause.by)}",
-        )
-        for pause in getattr(status, "pauses", ())
+        (label, f"{pause.describe(status.now_ms).removeprefix('paused ')}, by {one_line(pause.by)}")
+        for label, pause in pauses
     ]
 
 
@@ -119,6 +125,11 @@ def expiry_text(status: PermitStatus, holder: Holder) -> str:
         return "never"
     left = holder.expires_ms - status.now_ms
     return f"in {about(left)}" if left > 0 else "expired"
+
+
+def _time_left(status: PermitStatus, holder: Holder) -> str:
+    """Return how long a lease may still be held under `maxHold`."""
+    return "overdue" if holder.overdue_ms else about(max(0, (holder.due_ms or 0) - status.now_ms))
 
 
 def listed(out: Output, headers: Sequence[str], rows: Sequence[Sequence[str]], total: int, what: str) -> list[str]:
@@ -147,10 +158,12 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
         return [each.mode or str(each.permits)] if amounts else []
 
     slots = ["SLOTS"] if any(lease.slots for lease in status.holders) else []
+    limit = ["TIME-LEFT"] if status.max_hold_ms else []
     holders = [
         [
             *(each.holder, *amount(each), *(",".join(each.slots) or "-" for _ in slots)),
             *(str(each.token), rfc3339(each.since_ms), expiry_text(status, each)),
+            *(_time_left(status, each) for _ in limit),
             *(_of_members(each, name) for name in ("pod", "node", "uid") if out.wide),
         ]
         for each in status.holders
@@ -163,7 +176,7 @@ def holder_tables(status: PermitStatus, out: Output) -> list[str]:
     return [
         *listed(
             out,
-            ["HOLDER", *amounts, *slots, "TOKEN", "SINCE", "EXPIRES", *owner],
+            ["HOLDER", *amounts, *slots, "TOKEN", "SINCE", "EXPIRES", *limit, *owner],
             holders,
             status.holders_total,
             "holders",
@@ -208,6 +221,8 @@ def event_facts(ref: ObjectRef, event: Event) -> list[str]:
 
 def detail_of(event: Event) -> str:
     """Return the detail of an event for people, who do not know a custom resource by its uid."""
+    if event.type == "overdue":
+        return f"maxHold={event.detail}ms"
     return "by its custom resource" if is_by_resource(event.detail) else event.detail or ""
 
 
@@ -225,7 +240,7 @@ NAME = Column("NAME", lambda status: str(status.ref.target))
 AGE = Column("AGE", age)
 OWNER = Column("OWNER", lambda status: str(status.owner), wide=True)
 LABELS = Column("LABELS", lambda status: labels_text(status.labels) or "-", wide=True)
-PHASE = Column("PHASE", lambda status: str(status.phase))
+PHASE = Column("PHASE", phase_of)
 WAITING = Column("WAITING", lambda status: str(status.waiting))
 HOLDER = Column("HOLDER", lambda status: status.first.holder if status.first else "-")
 TTL = Column("TTL", ttl_text, wide=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from koncli.output.formats import GREY
 from koncli.output.tables import (
     HOLDER,
     PHASE,
@@ -16,6 +17,7 @@ from koncli.output.tables import (
     holder_tables,
     listed,
     listener_tables,
+    phase_of,
     since,
     ttl_text,
     until,
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
     from konductor_core.models import (
         Arrival,
         BarrierStatus,
+        Failure,
         GateStatus,
         LeaseStatus,
         Member,
@@ -55,7 +58,7 @@ def _arrived(status: BarrierStatus) -> str:
 def _barrier_fields(status: BarrierStatus) -> Fields:
     spec = status.spec
     return [
-        ("Phase", status.phase),
+        ("Phase", phase_of(status)),
         ("Reason", status.reason or ""),
         ("Arrived", _arrived(status)),
         ("Quorum", "" if spec.quorum is None else str(spec.quorum)),
@@ -65,7 +68,7 @@ def _barrier_fields(status: BarrierStatus) -> Fields:
         ("On failure", "Fail" if spec.on_failure == "Fail" else ""),
         ("Deadline", until(status, status.deadline_ms) if status.phase == "Waiting" else ""),
         ("Opened", since(status, status.opened_ms)),
-        ("Failed", since(status, status.failed_ms)),
+        ("Ended" if status.is_superseded else "Failed", since(status, status.failed_ms)),
     ]
 
 
@@ -84,18 +87,26 @@ def _participants(
 
 
 def _missing(out: Output, status: BarrierStatus | WaitGroupStatus) -> list[str]:
-    """Return the tables of the participants that have failed, with their remedies, and of the others to come."""
-    failed = [[each.shown, *([each.id] if out.wide else ()), one_line(each.reason)] for each in status.failures]
-    commands = {f"Logs:   {each.logs_command(status.namespace)}": None for each in status.failures[:3]}
-    reruns = (each.rerun_command(status.namespace) for each in status.failures)
+    """Return the tables of the participants that have failed, with their remedies; are superseded; or will come."""
+    failed = [failure for failure in status.failures if failure.needs_action]
+    superseded = [failure for failure in status.failures if not failure.needs_action]
+    logs = (failure.logs_command(status.namespace) for failure in failed[:3])
+    commands = {f"Logs:   {command}": None for command in logs if command}
+    reruns = (each.rerun_command(status.namespace) for each in failed)
     commands |= {f"Rerun:  {command}": None for command in reruns if command}
     ids = {each.id for each in status.failures}
     rows = [[each.shown, *([each.id] if out.wide else ())] for each in status.missing if each.id not in ids]
     return [
-        *listed(out, ["FAILED", *(["ID"] if out.wide else ()), "REASON"], failed, len(failed), ""),
+        *_ended(out, "FAILED", failed),
         *(["\n".join(commands)] if commands else ()),
+        *(out.paint(table, GREY) for table in _ended(out, "SUPERSEDED", superseded)),
         *listed(out, ["MISSING", *(["ID"] if out.wide else ())], rows, len(rows), ""),
     ]
+
+
+def _ended(out: Output, header: str, failures: Sequence[Failure]) -> list[str]:
+    rows = [[failure.shown, *([failure.id] if out.wide else ()), one_line(failure.reason)] for failure in failures]
+    return listed(out, [header, *(["ID"] if out.wide else ()), "REASON"], rows, len(rows), "")
 
 
 def _barrier_tables(status: BarrierStatus, out: Output) -> list[str]:
@@ -124,6 +135,7 @@ def _semaphore_fields(status: SemaphoreStatus) -> Fields:
         ("Overrides", ", ".join(map(str, spec.overrides))),
         ("Cap", f"{spec.max_per_namespace} per namespace" if spec.max_per_namespace else ""),
         ("Policy", spec.policy),
+        ("Max hold", to_text(status.max_hold_ms) if status.max_hold_ms else ""),
         ("Max bypass", limit_text(spec.max_bypass_ms)),
     ]
 
@@ -133,6 +145,7 @@ def _lock_terms(status: LeaseStatus | MutexStatus | RWMutexStatus | OnceStatus) 
     on_conflict = getattr(status.spec, "on_conflict", "Queue")
     return [
         ("TTL", ttl_text(status)),
+        ("Max hold", to_text(status.max_hold_ms) if status.max_hold_ms else ""),
         ("Max bypass", "" if bypass_ms == MAX_BYPASS else limit_text(bypass_ms)),
         ("On conflict", "" if on_conflict == "Queue" else on_conflict),
     ]
@@ -190,7 +203,7 @@ def _once_tables(status: OnceStatus, out: Output) -> list[str]:
 
 def _waitgroup_fields(status: WaitGroupStatus) -> Fields:
     return [
-        ("Phase", status.phase),
+        ("Phase", phase_of(status)),
         ("Reason", status.reason or ""),
         ("On failure", "Fail" if status.spec.on_failure == "Fail" else ""),
         ("Counter", str(status.counter)),
@@ -217,7 +230,7 @@ def _met(status: GateStatus) -> str:
 def _gate_fields(status: GateStatus) -> Fields:
     timeout = status.spec.timeout_ms
     return [
-        ("Phase", f"{status.phase}, manually" if status.override else status.phase),
+        ("Phase", f"{status.phase}, manually" if status.override else phase_of(status)),
         ("Conditions", f"{status.verdict}, without effect" if status.override else ""),
         ("Met", _met(status)),
         ("Reason", status.reason or ""),
@@ -225,7 +238,7 @@ def _gate_fields(status: GateStatus) -> Fields:
         ("Timeout", "" if timeout is None else to_text(timeout)),
         ("Deadline", until(status, status.deadline_ms) if status.verdict == "Waiting" else ""),
         ("Opened", since(status, status.opened_ms)),
-        ("Failed", since(status, status.failed_ms)),
+        ("Ended" if status.is_superseded else "Failed", since(status, status.failed_ms)),
         ("Evaluated", _evaluated(status)),
     ]
 

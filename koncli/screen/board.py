@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from koncli.follow import AT_ONCE, Follower
+from koncli.hold_barriers import HoldBarriers
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.causes import Diagnosis
 from konductor_core.explain.live.graph import WaitGraph
@@ -91,10 +92,12 @@ class Board:
         self._surroundings = NamespaceSnapshot(client.namespace, ())
         """What no object's status has: waits for objects that do not exist, obstacles, and the hosts."""
         self._failed_waits: dict[tuple[Kind, str], dict[str, ObjectRef]] = {}
+        self._hold_barriers = HoldBarriers(client)
         self._causes: tuple[Cause, ...] | None = None
 
     def _find(self) -> list[tuple[Kind, str]]:
         found = self._client.driver.run(read_surroundings(self._client.namespace))
+        self._hold_barriers.note_hosts(found.hosts)
         with self._lock:
             self._surroundings, self._causes = found, None
         return self._client.objects()
@@ -108,7 +111,9 @@ class Board:
             status = None
         statuses = handle.keys(KEYS, waiters=WAITERS).statuses if status is not None and status.spec.keyed else ()
         events = handle.events(limit=EVENTS)
-        failed_waits = self._client.driver.run(read_failed_waits(statuses or filter(None, [status])))
+        shown = statuses or [*filter(None, [status])]
+        failed_waits = self._client.driver.run(read_failed_waits(shown))
+        self._hold_barriers.note(ObjectRef(kind, self._client.namespace, name), shown)
         with self._lock:
             self._failed_waits[key], self._causes = failed_waits, None
             if events:
@@ -149,6 +154,6 @@ class Board:
                 failed_waits = {pod: ref for found in self._failed_waits.values() for pod, ref in found.items()}
                 statuses = (*self._parents.values(), *(seen.status for seen in objects))
                 scene = replace(self._surroundings, statuses=statuses, failed_waits=failed_waits)
-                self._causes = Diagnosis(WaitGraph(scene)).causes()
+                self._causes = Diagnosis(WaitGraph(self._hold_barriers.added_to(scene))).causes()
             where = settings.redis.display
             return Picture(settings.namespace, where, objects, self._newest, *self._trouble, causes=self._causes)

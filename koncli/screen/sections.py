@@ -5,18 +5,21 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from koncli.output.formats import PHASE_COLORS
+from koncli.output.formats import GREY, PHASE_COLORS
 from koncli.output.tables import detail_of
 from koncli.output.views import view_of
 from koncli.screen.layout import ALERT, DIM, HEADER, Column, Line, Section, Span
 from konductor_core.errors import one_line
+from konductor_core.explain.live.graph import is_superseded
 from konductor_core.explain.live.sentences import by_namespace
+from konductor_core.explain.past.activities import superseded_events
 from konductor_core.models import PermitStatus, Waiter
 from konductor_core.values.durations import MINUTE, SECOND, about, rfc3339
 
 if TYPE_CHECKING:
     from koncli.screen.board import Happened, Picture
     from konductor_core.models import Status
+    from konductor_core.values.identity import ObjectRef
 
 NAMESPACES_SHOWN = 3
 
@@ -26,6 +29,7 @@ EVENT_COLORS = {
     "expired": "red",
     "force-released": "red",
     "lost": "red",
+    "superseded": GREY,
     "opened": "green",
     "granted": "green",
 }
@@ -62,7 +66,12 @@ def _count(number: int, what: str) -> str:
 
 
 def urgency(status: Status) -> int:
-    """Return the rank of an object: 0 if it is full and waited for, 1 if only waited for, 2 if only full, else 3."""
+    """Return the rank of an object: 0 if it is full and waited for, 1 if only waited for, 2 if only full, else 3.
+
+    A superseded object without waiters comes last.
+    """
+    if is_superseded(status) and not _waiting(status):
+        return 4
     is_full = status.phase in _FULL
     return 2 * (_waiting(status) == 0) + (not is_full)
 
@@ -174,10 +183,11 @@ def _events(picture: Picture) -> Section:
         Column("HOLDER", drop=1, flexible=True),
         Column("DETAIL", drop=2, flexible=True),
     )
+    superseded = _superseded(picture)
     rows = [
         (
             Span(rfc3339(each.event.at_ms)[11:19], DIM),
-            Span(one_line(each.event.type), EVENT_COLORS.get(each.event.type, "")),
+            _event_type("superseded" if (each.ref, each.event.id) in superseded else each.event.type),
             Span(each.ref.id),
             Span(each.event.who),
             Span(_detail(each), DIM),
@@ -185,6 +195,20 @@ def _events(picture: Picture) -> Section:
         for each in picture.events
     ]
     return Section(columns, rows, len(rows), rest="earlier")
+
+
+def _superseded(picture: Picture) -> set[tuple[ObjectRef, str]]:
+    """Return object and ID of the events that report superseded work as a failure."""
+    statuses = {seen.status.ref: seen.status for seen in picture.objects}
+    marked = set()
+    for ref in {happened.ref for happened in picture.events}:
+        history = [happened.event for happened in reversed(picture.events) if happened.ref == ref]
+        marked |= {(ref, event.id) for event in superseded_events(statuses.get(ref), history)}
+    return marked
+
+
+def _event_type(name: str) -> Span:
+    return Span(one_line(name), EVENT_COLORS.get(name, ""))
 
 
 def _detail(each: Happened) -> str:

@@ -6,14 +6,17 @@ from dataclasses import replace
 import pytest
 
 from konductor_core.explain.live.explanation import explain
-from konductor_core.flows.reading.scenes import NamespaceSnapshot
-from konductor_core.models import Failure, MutexSpec
+from konductor_core.flows.reading.idle import FinishedPod, IdleWork
+from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.models import BarrierSpec, Competitor, Failure, MutexSpec
 from konductor_core.models.holds import Hold, HoldPod, HoldStep
+from konductor_core.models.objects import Missing
 from konductor_core.work.jobs import Job
 from konductor_core.work.roster import Times, roster
 from konductor_core.work.tombstones import Tombstone, data_of
+from tests.core.test_explaining_gates import check, gate
 from tests.core.test_holds import held
-from tests.support.scenes import NOW, barrier, commands, lines, mutex, told, waiter
+from tests.support.scenes import NOW, barrier, commands, lines, listener, mutex, told, waiter
 
 STEPS = (HoldStep(job="deploy", name="deploy"), HoldStep(job="test", name="test"))
 OVERTAKEN = {"state": "finished", "outcome": "Failed", "overtaken_by": "rival"}
@@ -30,7 +33,8 @@ def failed(at="b", **fields):
 
 
 def repair(*statuses):
-    (remedy,) = [remedy for remedy in told("test", *statuses).remedies if remedy.type == "repair"]
+    (remedy,) = [remedy for remedy in told("test", *statuses).remedies if remedy.type != "logs"]
+    assert remedy.type == ("inspect" if remedy.text.startswith("check the next run") else "repair")
     return remedy.command.replace(" -n etl", "") or remedy.text
 
 
@@ -63,6 +67,15 @@ def test_a_job_that_a_newer_request_would_supersede_gets_no_rerun():
     assert repair(lock, failed(job_time_ms=NOW - 1_000)).endswith("a newer run has taken over")
 
 
+@pytest.mark.parametrize("failure", [{"job_time_ms": NOW + 1_000}, {"job_state": "deleted"}, {"job": ""}])
+def test_no_step_of_an_outdated_hold_gets_a_rerun(failure):
+    lock = mutex(
+        "m", spec=MutexSpec(on_conflict="Replace"), newest="rival", newest_ms=NOW, holds=(record(**OVERTAKEN),)
+    )
+    lock = replace(lock, competitors=(Competitor(name="barrier/b", time_ms=NOW - 1_000),))
+    assert repair(lock, failed(**failure)).startswith("check the next run for the same fault")
+
+
 @pytest.mark.parametrize("is_guest", [False, True])
 def test_a_lost_lock_is_the_cause_even_while_another_holds_it(is_guest):
     hold = record(holder="@etl/barrier/b" if is_guest else "barrier/b", state="lost", overtaken_by="rival")
@@ -84,6 +97,24 @@ def test_a_step_that_arrives_nowhere_is_found_in_the_record():
 def test_a_waiter_behind_an_idle_hold_is_led_to_its_failed_step():
     found = told("next", held("barrier/b", waiters=(waiter("next"),)), barrier("b", 1), failed("earlier"))
     assert [cause.type for cause in found.causes] == ["failed"]
+
+
+@pytest.mark.parametrize("pods, types", [(["deploy"], {"held", "unknown"}), ([], {"unknown"})])
+def test_a_hold_whose_barrier_leads_to_an_unused_key_is_a_cause_while_its_pod_works(pods, types):
+    lock = held("barrier/b", *pods, waiters=(waiter("next"),))
+    tested = barrier("b", 1, missing=(Missing("test", "test"),))
+    deployed = barrier("deployed", 1, spec=BarrierSpec(1, keyed=True))
+    awaited = Awaited(NOW, {}, {deployed.ref._replace(key="v1"): (listener("test"),)})
+    found = told("next", lock, tested, deployed, awaited=awaited)
+    assert {cause.type for cause in found.causes} == types
+    assert any("deploy" in command.split() for command in commands(found)) == bool(pods)
+
+
+@pytest.mark.parametrize("holder, is_cause", [("barrier/b", False), ("job/deploy/1234", True)])
+def test_a_finished_pod_is_no_cause_while_its_hold_waits_for_a_barrier(holder, is_cause):
+    awaited = Awaited(NOW, idle=IdleWork(pods=(FinishedPod("deploy", ("xcom",)),)))
+    found = told("next", held(holder, "deploy", waiters=(waiter("next"),)), barrier("b", 1), awaited=awaited)
+    assert ("kubectl -n etl delete pod deploy" in commands(found)) == is_cause
 
 
 def test_nobody_is_told_to_stop_a_barrier():
@@ -117,3 +148,24 @@ def test_the_failure_of_a_deleted_job_has_its_hold_and_offers_no_rerun():
         7_000,
     )
     assert "rerun" not in failure.sentence("etl")
+
+
+@pytest.mark.parametrize(
+    "hold, advice", [("barrier/b", "explain test"), ("job/test/1234", "rerun job/test"), ("", "rerun job/test")]
+)
+def test_a_stored_reason_offers_no_rerun_that_a_later_holder_would_outdate(hold, advice):
+    (failure,) = failed(hold=hold).failures
+    assert failure.sentence("etl").endswith(f"koncli {advice} -n etl)")
+
+
+@pytest.mark.parametrize(
+    "condition", [check("Barrier", "b", "Open", "Failed"), check("Job", "test", "Complete", "Failed")]
+)
+def test_a_gate_that_outdated_work_has_failed_gets_no_repair(condition):
+    lock = mutex("m", spec=MutexSpec(on_conflict="KeepNewest"), newest="rival", newest_ms=NOW)
+    work = replace(failed(job_time_ms=NOW - 1_000), phase="Failed", waiting=0, waiters=())
+    closed = gate("g", condition, phase="Failed", waiting=0, waiters=())
+    victim = Failure(id="next", job="next", reason="it has exited", at_ms=NOW, waited_for="gate/g")
+    remedies = told("next", lock, work, closed, barrier("c", 1, failures=(victim,))).remedies
+    assert [remedy.text for remedy in remedies if remedy.type == "repair"] == []
+    assert any("a newer run has taken over" in remedy.text for remedy in remedies)

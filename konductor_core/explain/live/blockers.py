@@ -18,10 +18,13 @@ from konductor_core.explain.live.graph import (
     failures,
     fits,
     is_paused,
+    is_superseded,
+    needs_repair,
     outstanding,
     unmet,
 )
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
+from konductor_core.models.gate import WORKLOADS
 from konductor_core.values.guests import split_guest
 from konductor_core.values.identity import Kind, ObjectRef
 
@@ -29,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Failure, Status
@@ -44,13 +48,17 @@ RootType = Literal[
     "absent",
     "paused",
     "stopped",
+    "superseded",
     "room",
+    "suspended",
+    "finished",
+    "retry",
     "unknown",
     "held",
     "rate",
     "running",
 ]
-"""The types of causes, the worst first. Those after `stopped` may end by themselves."""
+"""The types of causes, the worst first. Those after `superseded` may end by themselves."""
 
 
 class Closed(NamedTuple):
@@ -77,7 +85,7 @@ class Root(NamedTuple):
 
 
 Node: TypeAlias = "Wait | Closed | FailedWork | Held | Root"
-Evidence: TypeAlias = "Deadlock | FailedWork | Obstacle | Shortage | Held | Closed | str"
+Evidence: TypeAlias = "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Held | Closed | str"
 
 
 class Blockers:
@@ -100,7 +108,8 @@ class Blockers:
         failed = [FailedWork(ref, pod) for pod, ref in home.failed_waits.items()]
         holds = [held for graph in self.graphs.values() for name in graph.shortages for held in graph.held_by(name)]
         holds = [held for held in holds if home.namespace in {held.ref.namespace, held.lease.namespace}]
-        self.add([*home.waits(), *waits, *failed, *holds, *map(Closed, home.failed)])
+        broken = [Closed(ref) for ref, status in home.statuses.items() if needs_repair(status)]
+        self.add([*home.waits(), *waits, *failed, *holds, *broken])
 
     def _index(self, graph: WaitGraph) -> None:
         for wait in graph.waits():
@@ -134,6 +143,9 @@ class Blockers:
                 added.append(node)
                 self._link(node, dict.fromkeys(self._needed(node)))
                 todo += self.needs[node]
+        for node in added:
+            if isinstance(node, Closed):
+                self._add_working_holds(node)
         rooted = set(distances([node for node in self.needs if not self.needs[node]], self.blocks))
         for start in added:
             if cycle := cycle_from(start, lambda node, _: None if node in rooted else self.needs[node][0]):
@@ -141,6 +153,22 @@ class Blockers:
                 self._link(root, ())
                 self._link(cycle[0], [root])
                 rooted.update(distances([root], self.blocks))
+
+    def _add_working_holds(self, lock: Closed) -> None:
+        """Make holds with running pods a cause if their barriers lead only to unused keys, which list no work."""
+        leases = self.graphs[lock.ref.namespace].held.get(lock.ref, ())
+        working = [held for held in leases if held.lease.hold and held.lease.members]
+        if not working:
+            return
+        roots = [node for node in distances([lock], self.needs) if isinstance(node, Root)]
+        if roots and all(map(self._is_unused_key, roots)):
+            root = self._at("held", lock, *working)
+            self._link(root, ())
+            self._link(lock, [root])
+
+    def _is_unused_key(self, root: Root) -> bool:
+        closed = self.evidence[root][0]
+        return isinstance(closed, Closed) and self.graphs[closed.ref.namespace].is_unused_key(closed.ref)
 
     def _link(self, node: Node, needed: Iterable[Node]) -> None:
         self.needs.setdefault(node, []).extend(needed)
@@ -170,7 +198,7 @@ class Blockers:
         if leases[0] and (not waits or (is_local and all(leases))):  # the reduction has found that one can proceed
             return self._at("held", objects[0], *leases[0])
         if not waits:
-            return self._at("stopped", objects[0])
+            return self._at("superseded" if is_superseded(self.status(objects[0].ref)) else "stopped", objects[0])
         steps = []
         for wait, blocker in zip(waits, [*waits[1:], waits[0]], strict=True):
             held = self.graphs[wait.ref.namespace].held.get(wait.ref)
@@ -189,6 +217,8 @@ class Blockers:
                 return [Closed(part.ref, part.namespace if graph.is_passed(part) else None) for part in parts]
             case FailedWork():
                 return self._of_failed(node)
+            case Closed() if is_superseded(self.status(node.ref)):
+                return [*self._of_superseded(node)] or [self._at("superseded", node)]
             case Closed():
                 return [*self._of_object(node)]
             case Held():
@@ -198,11 +228,20 @@ class Blockers:
     def _of_failed(self, work: FailedWork) -> list[Node]:
         ref, name, failure = work
         awaited = [*filter(self._is_closed, self._awaited_by(work))]
+        if failure and not failure.needs_action:  # neither the winner nor other work is to blame
+            latches = [latch for latch in awaited if latch != ref and is_superseded(self.status(latch))]
+            if latches and not failure.is_superseded:
+                return [*map(Closed, latches)]
+            return [self._root("superseded", ref.namespace, failure.job or name, work)]
+        if failure:
+            awaited = [latch for latch in awaited if not is_superseded(self.status(latch))]
         if failure and (hold := self.graphs[ref.namespace].interruption_of(failure)) and hold.state != "waiting":
             awaited = [latch for latch in awaited if Kind(latch.kind).opens]  # a free lock would have refused it, too
         if awaited:
             return [*map(Closed, awaited)]
-        return [self._root("failed", ref.namespace, failure.job or name, work)] if failure else []
+        if failure is None:
+            return []
+        return [self._root("retry" if failure.has_tries_left else "failed", ref.namespace, failure.job or name, work)]
 
     def _awaited_by(self, work: FailedWork) -> Iterator[ObjectRef]:
         """Yield the objects in whose wait a pod or Job may have failed."""
@@ -230,9 +269,12 @@ class Blockers:
         graph, status = self.graphs[closed.ref.namespace], self.status(closed.ref)
         for obstacle in graph.refused_for(closed.ref):
             yield self._hindered(graph.namespace, obstacle)
+        suspended = [self._suspended(graph.namespace, job) for job in graph.suspended_for(closed.ref)]
         match status:
+            case None if graph.is_unused_key(closed.ref):
+                yield from suspended or [self._at("unknown", closed)]
             case None:
-                yield self._at("unknown" if graph.is_unused_key(closed.ref) else "absent", closed)
+                yield self._at("absent", closed)
             case PermitStatus() if is_paused(status):
                 is_of_all_keys = status.pauses and not any(pause.key for pause in status.pauses)
                 paused = closed.ref.parent if is_of_all_keys else closed.ref
@@ -240,15 +282,33 @@ class Blockers:
             case SemaphoreStatus() if status.spec.window_ms is not None:
                 yield self._at("rate", closed)
             case PermitStatus():
-                leases = graph.held[closed.ref] if closed.at_cap is None else graph.held_in(closed.ref, closed.at_cap)
-                for held in leases:
-                    yield from self._of_holder(graph, held) or [self._at("held", closed, held)]
-                if not leases:
-                    yield self._at("unknown", closed)
+                yield from self._of_leases(graph, closed)
             case BarrierStatus() | WaitGroupStatus():
-                yield from [*self._of_participants(closed, status)] or [self._at(_idle(status), closed)]
+                yield from [*self._of_participants(closed, status), *suspended] or [self._at(_idle(status), closed)]
             case GateStatus():
                 yield from self._of_conditions(closed, status)
+
+    def _of_leases(self, graph: WaitGraph, closed: Closed) -> Iterator[Node]:
+        leases = graph.held[closed.ref] if closed.at_cap is None else graph.held_in(closed.ref, closed.at_cap)
+        for held in leases:
+            yield from self._of_holder(graph, held) or [self._at("held", closed, held)]
+        if not leases:
+            yield self._at("unknown", closed)
+
+    def _of_superseded(self, closed: Closed) -> Iterator[Node]:
+        """Yield what has ended at a superseded object. Work that still runs cannot open it, and is no cause."""
+        status = self.status(closed.ref)
+        yield from (FailedWork(closed.ref, failure.shown, failure) for failure in failures(status))
+        for condition in unmet(status) if isinstance(status, GateStatus) else ():
+            if condition.is_superseded:
+                yield from self._of_superseded_condition(closed, condition.ref)
+
+    def _of_superseded_condition(self, gate: Closed, target: ObjectRef) -> list[Node]:
+        graph = self.graphs[gate.ref.namespace]
+        if is_superseded(graph.statuses.get(target)):
+            return [Closed(target)]
+        reports = graph.failures_of(target.name) if (target.kind, target.namespace) == ("Job", graph.namespace) else []
+        return [FailedWork(ref, failure.shown, failure) for ref, failure in reports] or [self._at("superseded", gate)]
 
     def _of_holder(self, graph: WaitGraph, held: Held) -> list[Node]:
         """Return what keeps a holder from its work; nothing if it works."""
@@ -261,16 +321,23 @@ class Blockers:
         return [*obstacles] or [*waits, *self._of_hold(held)]
 
     def _of_hold(self, held: Held) -> list[Node]:
-        """Return the failed steps of a hold, and its barrier unless a step that fails or works says more."""
+        """Return the failed steps of a hold, and its barrier unless a step that fails or works says more.
+
+        A lease that no barrier keeps ends with its pods, so for that, return those that only helpers keep alive.
+        """
+        graph = self.graphs[held.ref.namespace]
+        finished = graph.finished_in(held)
         namespace, holder = _located(held.ref.namespace, held.holder)
         home = self.graphs.get(namespace)
-        if home is None or (barrier := home.barrier_of(held)) is None:
-            return []
+        barrier = home.barrier_of(held) if home else None
+        if home is None or barrier is None or held.lease.superseded_by or home.superseded_record(holder):
+            return [self._finished(graph.namespace, pod) for pod in finished]
+        is_working = bool(held.lease.members) and not finished
         nodes: list[Node] = []
-        for ref in () if held.lease.members else home.failed:
+        for ref in () if is_working else home.failed:
             steps = [failure for failure in failures(home.statuses[ref]) if failure.hold == holder]
             nodes += [FailedWork(ref, failure.shown, failure) for failure in steps]
-        if barrier.missing or barrier.failures or not (nodes or held.lease.members):
+        if barrier.missing or barrier.failures or not (nodes or is_working):
             nodes.append(Closed(barrier.ref))
         return nodes
 
@@ -279,6 +346,12 @@ class Blockers:
         found = [self._hindered(*found) for name in names for found in self._obstacles.get((namespace, name), ())]
         found += filter(None, (self._without_room.get((namespace, name)) for name in names))
         return [*found] or [wait for name in names for wait in self._aliased.get((namespace, name), ())]
+
+    def _suspended(self, namespace: str, job: SuspendedJob) -> Root:
+        return self._root("suspended", namespace, job.name, job)
+
+    def _finished(self, namespace: str, pod: FinishedPod) -> Root:
+        return self._root("finished", *_located(namespace, pod.name), pod)
 
     def _hindered(self, namespace: str, obstacle: Obstacle) -> Root:
         kind: RootType = "node" if obstacle.node else "quota" if obstacle.is_quota else "start"
@@ -289,7 +362,13 @@ class Blockers:
         at_work = [participant for participant in outstanding(status) if participant.id not in failed]
         if not isinstance(status, BarrierStatus) or status.remaining > len(at_work):  # else a quorum does without them
             yield from (FailedWork(closed.ref, failure.shown, failure) for failure in failures(status))
+        if status.phase == "Failed" and not any(failure.needs_rerun for failure in failures(status)):
+            yield self._at("stopped", closed)
+        graph = self.graphs[status.namespace]
+        suspended = {job.name for job in graph.suspended_for(closed.ref)}
         for participant in at_work:
+            if suspended & {participant.shown, graph.origins.of(participant.shown).name}:
+                continue
             blockers = self._of_work(status.namespace, *sorted(counted_as(closed.ref, [participant])))
             yield from blockers or [self._at("running", closed, participant.shown)]
 
@@ -299,12 +378,17 @@ class Blockers:
         for condition in conditions:
             target, is_here = condition.ref, condition.namespace == gate.namespace
             failed = self.graphs[gate.namespace].failures_of(target.name) if is_here else []
-            if is_here and target.kind in set(Kind) and condition.state in PENDING_STATES and self._is_closed(target):
+            if condition.is_superseded:
+                yield from self._of_superseded_condition(closed, target)
+            elif is_here and target.kind in set(Kind) and condition.state in PENDING_STATES and self._is_closed(target):
                 yield Closed(target)
             elif target.kind == "Job" and failed:
                 yield from (FailedWork(ref, failure.shown, failure) for ref, failure in failed)
+            elif is_here and target.kind == "Job" and (job := self.graphs[gate.namespace].suspended.get(target.name)):
+                yield self._suspended(gate.namespace, job)
             else:
-                yield from self._of_work(target.namespace, target.name) or [self._at("unknown", closed)]
+                blockers = self._of_work(target.namespace, target.name) if target.kind in WORKLOADS else []
+                yield from blockers or [self._at("unknown", closed)]
         if not conditions:
             yield self._at("unknown" if gate.phase == "Open" else "stopped", closed)
 

@@ -15,9 +15,18 @@ from konductor_core.explain.live import sentences
 from konductor_core.explain.live.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
 from konductor_core.explain.live.deadlock import Deadlock
 from konductor_core.explain.live.graph import Held, Wait, resumes_by_itself
-from konductor_core.explain.live.remedies import Remedy, recovery, remedies_of
+from konductor_core.explain.live.remedies import (
+    Remedy,
+    ending_waits,
+    is_outdated,
+    recovery,
+    remedies_of,
+    without_waiters,
+)
+from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.flows.reading.shortages import Shortage
+from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.models.base import Model, count, flag, internal, items, moment
 from konductor_core.models.base import text as text_shape
 from konductor_core.values.durations import about
@@ -46,9 +55,13 @@ class Victim(Model):
     pods: int = field(metadata=count("The number of its pods or holders."))
     stage: int = field(metadata=count("1 if it waits for the cause itself, 2 if for stage 1, and so on."))
     failed: bool = field(metadata=flag("True if it has failed in its wait."))
+    is_superseded: bool = field(default=False, metadata=internal())
+    """True if the cause is superseded work."""
 
     def __str__(self) -> str:
-        notes = [f"{self.pods} pods"] * (self.pods > 1) + ["failed"] * self.failed
+        notes = [f"{self.pods} pods"] if self.pods > 1 else []
+        if self.failed:
+            notes.append("superseded" if self.is_superseded else "failed")
         return self.name + (f" ({', '.join(notes)})" if notes else "")
 
 
@@ -61,12 +74,18 @@ class Cause(Model):
     object: str = field(
         metadata=text_shape("The nearest object that it blocks; behind its namespace, if that is a host.")
     )
-    needs_action: bool = field(metadata=flag("False for work that is in progress."))
+    needs_action: bool = field(metadata=flag("False for work in progress, and for superseded work without waiters."))
     blocks: tuple[Victim, ...] = field(metadata=items("What it blocks, in order.", Victim))
     since_ms: int | None = field(metadata=moment("The start of the longest wait."))
     deadline_ms: int | None = field(metadata=moment("The time at which the first of the blocked objects times out."))
     remedies: tuple[Remedy, ...] = field(metadata=items("The remedies, in order.", Remedy))
     deadlock: Deadlock | None = field(default=None, metadata=internal())
+    """The cycle of waits, if the cause is a deadlock."""
+
+    @property
+    def is_over(self) -> bool:
+        """True for superseded work for which nothing waits."""
+        return self.type == "superseded" and not self.needs_action
 
     @property
     def stages(self) -> str:
@@ -82,7 +101,8 @@ class Cause(Model):
 
     def rows(self, now_ms: int, *, is_whole: bool = False) -> Iterator[tuple[str, str]]:
         """Yield labels and texts: the cause, what it blocks, and two remedies unless it `is_whole`."""
-        yield from (("Cause", self.text), ("Blocks", self.blocked(now_ms)))
+        yield "Cause", self.text
+        yield ("Ended", f"{self.stages}; no action is needed") if self.is_over else ("Blocks", self.blocked(now_ms))
         for remedy in self.remedies if is_whole else self.remedies[:COMMANDS_SHOWN]:
             yield remedy.type.capitalize(), remedy.command or remedy.text
             if remedy.risk or remedy.is_partial or (is_whole and remedy.command):
@@ -97,20 +117,33 @@ class Diagnosis:
         self._blockers = Blockers(graph)
 
     def causes(self, nodes: Iterable[Node] | None = None) -> tuple[Cause, ...]:
-        """Return the causes of some nodes, by default of all: the worst first, then the longest wait."""
+        """Return the causes of some nodes, by default of all: the worst first, then the longest wait.
+
+        Superseded work for which nothing waits comes last, and is left out unless `nodes` are given.
+        """
         blockers = self._blockers
         starts = [*blockers.needs] if nodes is None else [*nodes]
         if any(node not in blockers.needs for node in starts):
             blockers.add(starts)
         roots = [node for node in distances(starts, blockers.needs) if isinstance(node, Root)]
-        found = map(self._cause, sorted(roots, key=self._urgency)[:CAUSES_MOST])
-        now_ms = self._graph.now_ms
-        return tuple(sorted(found, key=lambda c: (not c.needs_action, _TYPES.index(c.type), c.since_ms or now_ms)))
+        if nodes is None:
+            roots = [root for root in roots if not self._is_over(root)]
+        causes = map(self._cause, sorted(roots, key=self._urgency)[:CAUSES_MOST])
+        return tuple(sorted(causes, key=self._rank))
 
-    def _urgency(self, root: Root) -> tuple[int, int]:
+    def _rank(self, cause: Cause) -> tuple[bool, bool, int, int]:
+        return cause.is_over, not cause.needs_action, _TYPES.index(cause.type), cause.since_ms or self._graph.now_ms
+
+    def _is_over(self, root: Root) -> bool:
+        if root.type != "superseded":
+            return False
+        return not any(isinstance(node, Wait) for node in distances([root], self._blockers.blocks))
+
+    def _urgency(self, root: Root) -> tuple[bool, int, int]:
         blocks = self._blockers.blocks
         waits = (wait for node in blocks[root] for wait in blocks[node] if isinstance(wait, Wait))
-        return _TYPES.index(root.type), min((wait.since_ms for wait in waits), default=0)
+        since_ms = min((wait.since_ms for wait in waits), default=0)
+        return root.type == "superseded", _TYPES.index(root.type), since_ms  # no number of losers displaces a cause
 
     def _cause(self, root: Root) -> Cause:
         blockers, home = self._blockers, self._graph.namespace
@@ -120,16 +153,24 @@ class Diagnosis:
         refs = [node.ref for node in behind if not isinstance(node, Root)]
         statuses = [*filter(None, (blockers.status(node.ref) for node in behind if isinstance(node, Closed)))]
         failed = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
-        blocks = self._victims({node: steps for node, steps in behind.items() if node not in evidence})
-        remedies = [*remedies_of(graph, root, evidence, behind)]
-        remedies += () if root.type == "failed" else recovery(self._graph, failed, statuses)
+        blocks = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
+        if root.type == "superseded":
+            needs_action = not self._is_over(root)
+            remedies = [*ending_waits(graph, self._stranded(root))]
+        else:
+            is_timed = root.type == "paused" and resumes_by_itself(statuses[0])
+            needs_action = (_TYPES.index(root.type) <= _TYPES.index("stopped") and not is_timed) or bool(failed)
+            remedies = [*remedies_of(graph, root, evidence, behind)]
+            if root.type != "failed" and not is_outdated(remedies):
+                remedies += recovery(self._graph, failed, statuses)
+            if not any(isinstance(node, Wait) for node in behind):
+                remedies = [*map(without_waiters, remedies)]
         line = _described(graph, root, evidence)
-        is_timed = root.type == "paused" and resumes_by_itself(statuses[0])
         return Cause(
             type=root.type,
             text=line if root.namespace == home else sentences.elsewhere(root.namespace, line),
             object=refs[0].relative_to(home),
-            needs_action=(_TYPES.index(root.type) <= _TYPES.index("stopped") and not is_timed) or bool(failed),
+            needs_action=needs_action,
             blocks=blocks,
             since_ms=min((node.since_ms for node in behind if isinstance(node, Wait)), default=None),
             deadline_ms=min(
@@ -140,7 +181,16 @@ class Diagnosis:
             deadlock=evidence[0] if root.type == "deadlock" else None,
         )
 
-    def _victims(self, behind: dict[Node, int]) -> tuple[Victim, ...]:
+    def _stranded(self, root: Root) -> list[Node]:
+        """Return what needs superseded work itself. A waiter for a lock goes on once the holder has ended."""
+        blocks = self._blockers.blocks
+        edges = {}
+        for node in distances([root], blocks):
+            if not (isinstance(node, Closed) and isinstance(self._blockers.status(node.ref), PermitStatus)):
+                edges[node] = blocks[node]
+        return [*distances([root], edges)]
+
+    def _victims(self, root: Root, behind: dict[Node, int]) -> tuple[Victim, ...]:
         """Count by Job. A pod that has failed in its wait may be known twice: by the wait, and as a participant."""
         pods: defaultdict[str, dict[str, bool]] = defaultdict(dict)
         steps: dict[str, int] = {}
@@ -158,7 +208,14 @@ class Diagnosis:
             steps.setdefault(name, distance)
         stages = {distance: stage for stage, distance in enumerate(sorted(set(steps.values())), 1)}
         return tuple(
-            Victim(name=name, pod=min(own), pods=len(own), stage=stages[steps[name]], failed=all(own.values()))
+            Victim(
+                name=name,
+                pod=min(own),
+                pods=len(own),
+                stage=stages[steps[name]],
+                failed=all(own.values()),
+                is_superseded=root.type == "superseded",
+            )
             for name, own in pods.items()
         )
 
@@ -177,7 +234,10 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
             return ("" if first.is_quota else "Pod ") + sentences.hindered(first._replace(who=root.name))
         case FailedWork():
             failures = [work.failure for work in evidence]
-            return sentences.failed(failures, graph.interruption_of(failures[0]))
+            hold = graph.superseded_record(failures[0].hold) or graph.interruption_of(failures[0])
+            return sentences.failed(failures, hold)
+        case SuspendedJob() | FinishedPod():
+            return sentences.idle(first._replace(name=root.name))
         case Shortage():
             return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
     return _described_object(graph, root, first, others)
@@ -193,6 +253,10 @@ def _described_object(graph: WaitGraph, root: Root, first: Closed, others: list[
         cap = "" if first.at_cap is None else f", so namespace {first.at_cap or ref.namespace} is at its cap"
         held = f"have held {ref.id} for up to" if names[1:] else f"has held {ref.id} for"
         return f"{sentences.named(names)} {held} {age}{cap}"
+    if root.type == "superseded" and isinstance(gate := graph.statuses[ref], GateStatus):
+        targets = [check.ref.relative_to(ref.namespace) for check in gate.checks if check.is_superseded]
+        if targets:
+            return f"{ref.id} needs superseded work: {sentences.named(targets)}"
     if root.type == "unknown" and ref in graph.statuses:  # the deadline has a line of its own
         return sentences.headline(graph, ref, ref.id, with_deadline=False) + sentences.lacking(graph.statuses[ref])
     is_of_all_keys = root.name == ref.parent.id  # as a pause may be

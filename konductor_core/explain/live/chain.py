@@ -158,6 +158,8 @@ class Chain:
         if status is None or not self._is_new(ref):
             return
         self.obstacles(self._hindered(status), depth)
+        for job in self._graph.suspended_for(ref)[:HOLDERS_SHOWN]:
+            self._add(depth, "note", sentences.idle(job), holder=job.name)
         match status:
             case PermitStatus():
                 self._holders(ref, depth, self._graph.held[ref], status.holders_total)
@@ -206,6 +208,8 @@ class Chain:
             expires_ms=lease.expires_ms,
         )
         self.obstacles([held.actor, *held.pods], depth + 1)
+        for finished in self._graph.finished_in(held)[:HOLDERS_SHOWN]:
+            self._add(depth + 1, "note", sentences.idle(finished), holder=held.holder)
         self._record(held, depth + 1)
         if shortage := self._graph.shortages.get(held.holder):
             self._add(depth + 1, "note", sentences.without_room(shortage), holder=held.holder)

@@ -55,30 +55,36 @@ How = Literal["holds", "ahead", "missing", "member", "quota", "room"]
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One step of a deadlock: a wait, the actor that blocks it, and how.
-
-    `ref` is the object at which it blocks: the one waited for, or one that a gate waited for depends on. `detail` is
-    the refusal of a quota. With `at_cap`, the blocker holds what the cap allows the namespace of both. With a
-    `shortage`, the blocker is a hold, and the waiter has the room that the hold needs.
-    """
+    """One step of a deadlock."""
 
     wait: Wait
+    """The wait that is blocked."""
     blocker: str
+    """The actor that blocks it."""
     how: How
+    """The way in which it is blocked."""
     ref: ObjectRef
+    """The object at which it is blocked: the one waited for, or one that an awaited gate depends on."""
     held: Held | None = None
+    """The blocker's lease, if that is what blocks."""
     detail: str = ""
+    """The refusal of a quota."""
     at_cap: bool = False
+    """True if the blocker holds what the cap allows the namespace of both."""
     shortage: Shortage | None = None
+    """Set if the blocker is a hold, and the waiter has the room that the hold needs."""
 
 
 @dataclass(frozen=True, slots=True)
 class Deadlock:
-    """A cycle of waits. If `inside`, the actor asked about is part of it and comes first; else it waits behind it."""
+    """A cycle of waits."""
 
     steps: tuple[Step, ...]
+    """The steps of the cycle."""
     certain: bool
+    """False for a likely deadlock, which rests on an assumption."""
     inside: bool
+    """True if the actor asked about is part of the cycle, and comes first; else it waits behind the cycle."""
 
 
 def find_deadlock(graph: WaitGraph, asked: Iterable[Wait]) -> Deadlock | None:

@@ -14,8 +14,16 @@ from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.chain import HOLDERS_SHOWN, Chain, Link
 from konductor_core.explain.live.deadlock import Deadlock, find_deadlock
-from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused
-from konductor_core.explain.live.sentences import deadlocked, elsewhere, recorded, replacing, standing, taking_part
+from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused, is_superseded, needs_repair
+from konductor_core.explain.live.sentences import (
+    deadlocked,
+    elsewhere,
+    idle,
+    recorded,
+    replacing,
+    standing,
+    taking_part,
+)
 from konductor_core.flows.reading.scenes import named_object
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in, split_guest
@@ -33,20 +41,26 @@ __all__ = ["Explanation", "bare_name", "explain", "explain_in", "explainable", "
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Explanation:
-    """The reasons of a wait. `unread` counts the objects of the namespace that were beyond the limit.
-
-    `usage` has the objects of the chain that have use and waits by namespace.
-    """
+    """The reasons of a wait."""
 
     subject: str
+    """The name that was asked about."""
     namespace: str
+    """The namespace that was asked about."""
     waiting: bool
+    """True if the subject waits or, for an object, has waiters."""
     chain: tuple[Link, ...]
+    """The sentences that lead from the subject to what blocks it."""
     deadlock: Deadlock | None
+    """The deadlock that blocks the subject, if any."""
     causes: tuple[Cause, ...]
+    """The root causes of the waits."""
     now_ms: int
+    """The server's time, in milliseconds since 1970."""
     unread: int = 0
+    """The number of objects that were beyond the limit, and were not read."""
     usage: tuple[PermitStatus, ...] = ()
+    """The objects of the chain that have use and waits by namespace."""
 
     @property
     def remedies(self) -> tuple[Remedy, ...]:
@@ -179,7 +193,7 @@ class _Subject:
         if ref is not None and ref in graph.refs():
             refs = [each for each in graph.refs() if ref in {each, each.parent}]
             self.waits = [wait for each in refs for wait in graph.waiting_for(each)]
-            self.failed += (Closed(each) for each in refs if has_failed(graph.statuses.get(each)))
+            self.failed += (Closed(each) for each in refs if _has_ended_work(graph, each))
             keys = [each for each in refs if each.key and _is_in_use(graph, each)]
             for each in sorted(keys, key=lambda key: not graph.waiting(key)) or [ref]:
                 self.chain.object(each)
@@ -220,6 +234,8 @@ class _Subject:
         graph, parts = self.graph, self.graph.parts_of(what)
         failed = {at: pod for pod, at in graph.failed_waits.items() if what in {pod, *graph.origins.names(pod)}}
         hindered = [who for who in graph.obstacles if who in {what, f"job/{what}"} or what in graph.origins.names(who)]
+        if job := graph.suspended.get(what.removeprefix("job/")):
+            self.chain.note(idle(job), what)
         if not self.chain.obstacles(hindered, 0) and not (parts or failed or self.chain.links):
             raise _unknown(graph, what, ref)
         for at, pod in sorted(failed.items()):
@@ -230,8 +246,13 @@ class _Subject:
 
 
 def _is_in_use(graph: WaitGraph, ref: ObjectRef) -> bool:
+    is_busy = bool(graph.waiting(ref) or graph.held.get(ref))
+    return is_busy or _has_ended_work(graph, ref) or is_paused(graph.statuses.get(ref))
+
+
+def _has_ended_work(graph: WaitGraph, ref: ObjectRef) -> bool:
     status = graph.statuses.get(ref)
-    return bool(graph.waiting(ref) or graph.held.get(ref)) or has_failed(status) or is_paused(status)
+    return has_failed(status) or is_superseded(status)
 
 
 def _placed(link: Link, namespace: str) -> Link:
@@ -249,7 +270,7 @@ def _unknown(graph: WaitGraph, what: str, ref: ObjectRef | None) -> NotFound:
             hint=hint,
         )
     text = f"no holder, waiter or arrival is called {quoted(what)} in namespace {graph.namespace}"
-    if not guess and (failed := [each.id for each in graph.failed]):
+    if not guess and (failed := [each.id for each in graph.failed if needs_repair(graph.statuses[each])]):
         hint = f"it may have waited for what has failed: koncli explain {failed[0]} -n {graph.namespace}"
     elif not guess:
         hint += "; a pod that has made no request yet is unknown here, kubectl describe pod shows its state"

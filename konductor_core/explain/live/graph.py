@@ -23,10 +23,11 @@ from konductor_core.values.origins import Origin, Origins, arrival_at
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.scenes import NamespaceSnapshot
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.models import Check, Holder, Listener, MutexStatus, Status, Waiter
+    from konductor_core.models import Check, Holder, Listener, Status, Waiter
     from konductor_core.models.holds import Hold
     from konductor_core.models.objects import Named
 
@@ -42,10 +43,11 @@ __all__ = [
     "has_failed",
     "is_lock",
     "is_paused",
+    "is_superseded",
+    "needs_repair",
     "outstanding",
     "resumes_by_itself",
     "unmet",
-    "would_supersede",
 ]
 
 CONFIRMATION_MS: Final = 1_000
@@ -54,11 +56,14 @@ CONFIRMATION_MS: Final = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """One lease of one object. It `is_of_unknown_pod` if a holder may be a pod of another cluster."""
+    """One lease of one object."""
 
     ref: ObjectRef
+    """The object."""
     lease: Holder
+    """The lease and its holder."""
     is_of_unknown_pod: bool = False
+    """True if the holder may be a pod of another cluster."""
 
     @property
     def holder(self) -> str:
@@ -96,19 +101,24 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """One wait for one object. `place` is its entry in the queue; None for a waiter that listens to a latch.
-
-    `namespace` is that of a guest, and empty for the object's own.
-    """
+    """One wait for one object."""
 
     ref: ObjectRef
+    """The object."""
     holder: str
+    """The holder that waits."""
     pod: str
+    """The waiter's pod, if it is known."""
     since_ms: int
+    """The start of the wait, in milliseconds since 1970."""
     request: str
+    """The ID of the request."""
     place: Waiter | None = None
+    """Its entry in the queue; None if it waits for an object to open."""
     within: str = ""
+    """The holder of the `koncli exec` inside which it waits, if any."""
     namespace: str = ""
+    """The namespace of a guest; empty for the object's own."""
 
     @property
     def root(self) -> str:
@@ -145,6 +155,8 @@ class WaitGraph:
         self.hosts = [WaitGraph(host) for host in scene.hosts]
         self._unknown_pods = scene.unknown_pods
         self.obstacles = {each.who: each for each in scene.awaited.obstacles}
+        self.suspended = {job.name: job for job in scene.awaited.idle.jobs}
+        self._finished = {pod.name: pod for pod in scene.awaited.idle.pods}
         self.statuses: dict[ObjectRef, Status] = {each.ref: each for each in scene.statuses}
         self.now_ms = max([scene.awaited.now_ms, *(each.now_ms for each in scene.statuses)])
         self.held: dict[ObjectRef, list[Held]] = {}
@@ -171,6 +183,8 @@ class WaitGraph:
             for name in {each.holder, each.root}:
                 self._held_by[name].append(each)
         self.origins = self._origins(scene)
+        self.jobs = {pod: origin.name for pod, origin in scene.origins.items() if origin.kind == "Job"}
+        """The Jobs that the controller has recorded for pods. Unlike `origins`, it has no guesses."""
         self.member_of = self._members()
         """The holder of each pod that shares a lease, or that waits while its Job has one."""
         self.shortages = self._standing_still(scene.awaited.shortages)
@@ -255,6 +269,10 @@ class WaitGraph:
         overtaken = [hold for hold in records if hold.overtaken_by and hold.state != "superseded"]
         return next(iter(overtaken or [hold for hold in records if hold.state == "lost"]), None)
 
+    def superseded_record(self, holder: str) -> Hold | None:
+        """Return the record of a mutex at which a hold of this namespace is superseded."""
+        return next((hold for hold in self.records_of(holder) if hold.state == "superseded"), None)
+
     def holds_with(self, name: str) -> list[Hold]:
         """Return the records in which a name is the holder, a step or a pod, except those of holds that are done."""
         records = []
@@ -306,6 +324,15 @@ class WaitGraph:
     def failed(self) -> list[ObjectRef]:
         """Objects that have failed, or have a participant that has."""
         return [ref for ref, status in self.statuses.items() if has_failed(status)]
+
+    @property
+    def superseded(self) -> list[ObjectRef]:
+        """Objects that superseded work has left behind: nothing waits for them, and nothing else has failed there."""
+        refs = []
+        for ref, status in self.statuses.items():
+            if (is_superseded(status) or has_failed(status)) and not needs_repair(status) and not self.waiting(ref):
+                refs.append(ref)
+        return sorted(refs)
 
     def failures_of(self, name: str) -> list[tuple[ObjectRef, Failure]]:
         """Return the failures of a Job, an index or a pod, each with its object."""
@@ -408,6 +435,21 @@ class WaitGraph:
         named = {check.ref.id for check in checks if check.namespace == self.namespace}
         return [each for each in self.obstacles.values() if each.who in named or ref.parent.id in each.owes]
 
+    def suspended_for(self, ref: ObjectRef) -> list[SuspendedJob]:
+        """Return the suspended Jobs that have yet to arrive at a barrier or a wait group."""
+        status = self.statuses.get(ref)
+        if status and status.phase not in {"Waiting", "Idle"}:
+            return []
+        arrived = {arrival.shown for arrival in status.arrivals} if isinstance(status, BarrierStatus) else set()
+        return [job for job in self.suspended.values() if ref.id in job.owes and job.name not in arrived]
+
+    def finished_in(self, held: Held) -> list[FinishedPod]:
+        """Return the pods of a lease if the main containers of all of them have ended."""
+        names = held.pods or [held.actor]
+        if held.is_of_unknown_pod or not all(name in self._finished for name in names):
+            return []
+        return [self._finished[name] for name in names]
+
     def parts(self) -> Iterator[Part]:
         """Yield the participants of barriers and wait groups: failed ones, awaited ones, and arrivals."""
         for ref, status in self.statuses.items():
@@ -483,6 +525,20 @@ def has_failed(status: Status | None) -> bool:
     return status.phase == "Failed" or bool(failures(status))
 
 
+def is_superseded(status: Status | None) -> bool:
+    """Tell if an object has failed, or cannot open, only because of superseded work."""
+    return isinstance(status, BarrierStatus | WaitGroupStatus | GateStatus) and status.is_superseded
+
+
+def needs_repair(status: Status | None) -> bool:
+    """Tell if an object, or one of its participants, has failed for another reason than superseded work."""
+    if status is None or not has_failed(status):
+        return False
+    if status.phase == "Failed" and not is_superseded(status):
+        return True
+    return any(failure.needs_action for failure in failures(status))
+
+
 def outstanding(status: Status | None) -> Sequence[Named]:
     """Return the known arrivals or members that keep a barrier or a wait group from opening."""
     match status:
@@ -494,26 +550,36 @@ def outstanding(status: Status | None) -> Sequence[Named]:
 
 
 def is_paused(status: Status | None) -> bool:
-    """Tell if an object grants nothing on purpose: it has a pause, or no permits."""
+    """Tell if an object grants nothing on purpose: it has a pause, no permits, or too few slots without a pause."""
+    if isinstance(status, SemaphoreStatus) and _lacks_slots(status, len(status.paused_slots)):
+        return True
     return isinstance(status, PermitStatus) and (bool(status.pauses) or not terms(status).permits)
+
+
+def _lacks_slots(status: SemaphoreStatus, paused: int) -> bool:
+    """Tell if so many paused slots leave too few for the next request, whatever the holders release."""
+    wanted = status.waiters[0].permits if status.waiters else 1
+    return paused > 0 and len(status.spec.slots) - paused < wanted
 
 
 def fits(status: PermitStatus, permits: int, in_use: int | None = None) -> bool:
     """Tell if a request fits beside the permits `in_use`, by default those of all holders."""
+    if in_use is None and isinstance(status, SemaphoreStatus) and status.paused_slots:
+        return permits <= status.available
     if in_use is None:
         in_use = sum(lease.permits for lease in status.holders)
     return in_use + permits <= terms(status).permits
 
 
 def resumes_by_itself(status: Status) -> bool:
-    """Tell if a paused object grants again without help."""
-    return isinstance(status, PermitStatus) and bool(status.pause and status.pause.until_ms and terms(status).permits)
-
-
-def would_supersede(mutex: MutexStatus, time_ms: int) -> bool:
-    """Tell if a mutex has seen a request of a later second than a Job's, and would end that Job for it."""
-    is_newest_wins = mutex.spec.on_conflict in {"KeepNewest", "Replace"}
-    return is_newest_wins and 0 < time_ms // 1000 < (mutex.newest_ms or 0) // 1000
+    """Tell if an object is paused, and grants again without help."""
+    if not isinstance(status, PermitStatus) or not is_paused(status) or not terms(status).permits:
+        return False
+    if isinstance(status, SemaphoreStatus):
+        endless = [pause for pause in status.paused_slots if not pause.until_ms]
+        if _lacks_slots(status, len(endless)):
+            return False
+    return all(pause.until_ms for pause in status.pauses)
 
 
 def is_lock(kind: str) -> bool:

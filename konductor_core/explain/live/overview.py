@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.deadlock import find_deadlocks
-from konductor_core.explain.live.graph import WaitGraph, failures, has_failed, is_paused, resumes_by_itself
+from konductor_core.explain.live.graph import WaitGraph, failures, is_paused, needs_repair, resumes_by_itself
 from konductor_core.explain.live.sentences import by_namespace, deadlocked, elsewhere, named, standing
 from konductor_core.models.base import Model, count, flag, internal, items, moment, text
 from konductor_core.models.gate import GateStatus
@@ -44,14 +44,22 @@ class Stuck(Model):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Overview:
-    """The waits of a namespace, and the `pods` that do. `unread` counts the objects that were beyond the limit."""
+    """The waits of a namespace."""
 
     namespace: str
+    """The namespace that was asked about."""
     stuck: tuple[Stuck, ...]
+    """The objects that are waited for."""
     causes: tuple[Cause, ...]
+    """The root causes of the waits."""
     pods: frozenset[str]
+    """The pods that wait."""
     now_ms: int
+    """The server's time, in milliseconds since 1970."""
     unread: int = 0
+    """The number of objects that were beyond the limit, and were not read."""
+    superseded: tuple[str, ...] = ()
+    """The objects that superseded work has left behind. They need no action."""
 
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON of `koncli explain` without an argument."""
@@ -59,6 +67,7 @@ class Overview:
             "namespace": self.namespace,
             "causes": [cause.to_dict() for cause in self.causes],
             "stuck": [each.to_dict() for each in self.stuck],
+            "superseded": [*self.superseded],
             "unread": self.unread,
             "observedAt": rfc3339(self.now_ms),
         }
@@ -80,6 +89,7 @@ def overview_of(graph: WaitGraph) -> Overview:
         stuck=tuple(sorted(stuck, key=lambda each: not each.deadlock)),
         causes=Diagnosis(graph).causes(),
         pods=frozenset(pods),
+        superseded=tuple(ref.id for ref in graph.superseded),
         now_ms=graph.now_ms,
         unread=sum(each.unread for each in (graph, *graph.hosts)),
     )
@@ -115,7 +125,7 @@ def _stuck(graph: WaitGraph) -> list[Stuck]:
             )
         )
     others = [ref for ref in graph.awaited if not inside.issuperset(graph.waiting_for(ref))]
-    others += set(graph.failed) - graph.awaited
+    others += set(graph.failed) - graph.awaited - set(graph.superseded)
     rows = sorted((not _is_endless(graph, ref), _longest(graph, ref), ref) for ref in others)
     return found + [_waits(graph, ref) for *_, ref in rows]
 
@@ -152,5 +162,5 @@ def _waits(graph: WaitGraph, ref: ObjectRef) -> Stuck:
         reason += f"; in use by namespace: {by_namespace(status)}"
     line = f"{ref.id}: {many}: {reason}" if waiting else f"{ref.id}: {reason}"
     return Stuck(
-        object=ref.id, failed=has_failed(status), waiting=waiting, since_ms=since_ms, namespaces=namespaces, text=line
+        object=ref.id, failed=needs_repair(status), waiting=waiting, since_ms=since_ms, namespaces=namespaces, text=line
     )

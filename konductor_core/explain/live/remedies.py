@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
-from konductor_core.errors import did_you_mean
-from konductor_core.explain.live.blockers import FailedWork
-from konductor_core.explain.live.graph import Wait, unmet, would_supersede
+from konductor_core.explain.live.blockers import Closed, FailedWork
+from konductor_core.explain.live.graph import Wait, failures, unmet
 from konductor_core.models import (
     BarrierStatus,
     GateStatus,
@@ -21,11 +20,13 @@ from konductor_core.models import (
 from konductor_core.models.base import Model, internal
 from konductor_core.models.base import text as text_shape
 from konductor_core.models.failures import command_line
+from konductor_core.models.pauses import SLOTS_NAMED
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.holds import HoldEnd, rerun_command
 from konductor_core.values.identity import Kind
 from konductor_core.values.legacy import ABSENT, observed_state
 from konductor_core.values.names import join_key
+from konductor_core.values.similar import similar_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -38,12 +39,13 @@ if TYPE_CHECKING:
     from konductor_core.models.holds import Hold
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Remedy", "making_room", "recovery", "remedies_of"]
+__all__ = ["Remedy", "ending_waits", "making_room", "recovery", "remedies_of", "without_waiters"]
 
 RemedyType = Literal["logs", "inspect", "repair", "override"]
 
 HOLDERS_MOST: Final = 2
 EARLY_START: Final = "the waiters start although that work may not be done"
+_END_WAITERS: Final = "end the Jobs that still wait for it: a newer run has taken over"
 _SUSPEND: Final = """-p '{"spec":{"suspend":true}}'"""
 _SPEC: Final = {"Semaphore": ("--permits", "N"), "Barrier": ("--expected", "N")}
 """Options that `create` requires."""
@@ -88,9 +90,8 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
     match root.type:
         case "deadlock":
             yield from _of_deadlock(graph, first)
-        case "failed":
-            yield Remedy(f"see why {first.name} has failed", first.failure.logs_command(namespace), "logs")
-            yield _rerun(graph, first)
+        case "failed" | "retry":
+            yield from _of_failed_work(graph, first)
         case "node":
             yield Remedy("see why it is not ready", command_line("kubectl", "describe", "node", first.node), "inspect")
             yield Remedy("bring the node back; if that is not possible, switch it off")
@@ -103,17 +104,33 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield from _of_shortage(namespace, first)
         case "start":
             yield from _of_start(namespace, root.name, behind)
+        case "suspended" | "finished":
+            yield from _of_idle_work(root)
         case "held":
             yield from _of_holders(graph, sorted(evidence[1:], key=lambda held: held.lease.since_ms), "if it hangs, ")
+            yield from _resuming_slots(graph.statuses.get(first.ref))
             capped = [node for node in behind if isinstance(node, Wait) and graph.is_capped(node)]
             yield from _raising(graph, capped[:1])
         case "running":
             yield Remedy("see whether its pods run", _kubectl(namespace, "get", "pods"), "inspect")
-        case "unknown" if graph.is_unused_key(first.ref):
-            yield Remedy("see whether pods with this key run", _kubectl(namespace, "get", "pods"), "inspect")
         case _:
-            yield from _of_object(graph, first.ref)
-            yield from _of_idle_hold(graph, first.ref)
+            yield from _of_closed(graph, first.ref)
+
+
+def _of_closed(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
+    if graph.is_unused_key(ref):
+        yield Remedy("see whether pods with this key run", _kubectl(ref.namespace, "get", "pods"), "inspect")
+    else:
+        yield from _of_object(graph, ref)
+        yield from _resuming_slots(graph.statuses.get(ref))
+        yield from _of_idle_hold(graph, ref)
+
+
+def _resuming_slots(status: Status | None) -> Iterator[Remedy]:
+    if isinstance(status, SemaphoreStatus):
+        for pause in status.paused_slots[:SLOTS_NAMED]:
+            text = f"once the reason is gone, end the pause of slot {pause.slot} that {pause.by} has begun"
+            yield Remedy(text, _koncli(status.ref, "resume", "--slot", pause.slot))
 
 
 def recovery(graph: WaitGraph, failed: Sequence[FailedWork], statuses: Iterable[Status]) -> list[Remedy]:
@@ -124,8 +141,38 @@ def recovery(graph: WaitGraph, failed: Sequence[FailedWork], statuses: Iterable[
     return [Remedy(f"once the cause is fixed, let {ref.id} wait again", _reopen_command(ref)) for ref in refs[:2]]
 
 
+def ending_waits(graph: WaitGraph, stranded: Sequence[Node]) -> Iterator[Remedy]:
+    """Yield the steps that end the waits for superseded work, and the holds that wait for it."""
+    if waits := [node for node in stranded if isinstance(node, Wait)]:
+        jobs = {graph.jobs.get(wait.actor, "") for wait in waits}
+        command = _kubectl(graph.namespace, "delete", "job", *sorted(jobs)) if all(jobs) else ""
+        yield Remedy(_END_WAITERS, command and f"{command} --ignore-not-found")
+    refs = [node.ref for node in stranded if isinstance(node, Closed)]
+    if not all(Kind(ref.kind).opens for ref in refs):
+        for ref in refs:
+            yield from (replace(remedy, type="repair") for remedy in _of_idle_hold(graph, ref))
+
+
+def is_outdated(remedies: Sequence[Remedy]) -> bool:
+    """Tell if the remedies of a cause say that its work cannot run again. Then neither can what needs that work."""
+    return Remedy(_END_WAITERS) in remedies
+
+
+def without_waiters(remedy: Remedy) -> Remedy:
+    """Return a remedy of a cause for which nothing waits. Work that cannot run again then leaves nothing to repair."""
+    if remedy == Remedy(_END_WAITERS):
+        return Remedy("check the next run for the same fault: a newer run has taken over", type="inspect")
+    return remedy
+
+
 def _reopen_command(ref: ObjectRef) -> str:
     return _koncli(ref, "reset" if ref.kind == Kind.GATE else "reopen")
+
+
+def _of_failed_work(graph: WaitGraph, work: FailedWork) -> Iterator[Remedy]:
+    if work.failure and (command := work.failure.logs_command(work.ref.namespace)):
+        yield Remedy(f"see why {work.name} has failed", command, "logs")
+    yield _rerun(graph, work)
 
 
 def _rerun(graph: WaitGraph, work: FailedWork) -> Remedy:
@@ -138,10 +185,11 @@ def _rerun(graph: WaitGraph, work: FailedWork) -> Remedy:
     end = HoldEnd.of(failure.hold, ref.namespace)
     records = graph.records_of(failure.hold) if end and not end.uid else []  # a new Job has a new hold
     if _is_superseded(graph, failure, records):
-        text = "end the Jobs that still wait for it: a newer run has taken over"
         if end and any(hold.state == "active" for hold in records):
-            return Remedy(f"end its hold, and {text}", _giving_up(graph, end).command)
-        return Remedy(text)
+            return Remedy(f"end its hold, and {_END_WAITERS}", _giving_up(graph, end).command)
+        return Remedy(_END_WAITERS)
+    if failure.has_tries_left:
+        return Remedy(f"see in the tool that has started {name} whether its next try is coming", type="inspect")
     repeating = _of_failed_job if failure.job else _of_failed_task
     return repeating(graph, ref, failure, [hold for hold in records if _needs_restart(hold)])
 
@@ -154,13 +202,13 @@ def _is_superseded(graph: WaitGraph, failure: Failure, records: Sequence[Hold]) 
     """Tell if `onConflict` has ended some work, or would end its rerun, which is as old as the first attempt."""
     if failure.is_superseded or any(hold.state == "superseded" for hold in records):
         return True
-    for place in () if failure.needs_manifest else (graph, *graph.hosts):
+    time_ms = 0 if failure.needs_manifest else failure.job_time_ms  # a Job that is applied again is new
+    for place in (graph, *graph.hosts):
+        hold = holder_in(place.namespace, graph.namespace, failure.hold) if records else ""
         for ref, mutex in place.statuses.items():
-            if isinstance(mutex, MutexStatus) and ref.relative_to(graph.namespace) in failure.locks.split():
-                # A run that begins again is as old as its first step.
-                starts = [hold.since_ms for hold in records if hold.overtaken_by and hold.holder != mutex.newest]
-                if would_supersede(mutex, min([failure.job_time_ms, *starts])):
-                    return True
+            is_acquired = ref.relative_to(graph.namespace) in failure.locks.split()
+            if is_acquired and isinstance(mutex, MutexStatus) and mutex.would_supersede(time_ms, hold):
+                return True
     return False
 
 
@@ -223,6 +271,17 @@ def _of_start(namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Reme
     if any(isinstance(node, Wait) and node.place for node in behind):
         yield Remedy("end the pod, which frees its permits", _kubectl(namespace, "delete", "pod", pod))
     yield Remedy("create what the pod lacks, or correct its template and replace its Job")
+
+
+def _of_idle_work(root: Root) -> Iterator[Remedy]:
+    kind, namespace, name = root
+    if kind == "suspended":
+        yield Remedy("see what has suspended it", _kubectl(namespace, "describe", f"job/{name}"), "inspect")
+        yield Remedy(f"resume job/{name}; if a queue keeps it back, free the quota that the waiting Jobs use")
+        return
+    risk = "results that its tool has not collected are lost, and the tool or its Job may repeat the work"
+    yield Remedy("if nothing will stop its helpers, end the pod", _kubectl(namespace, "delete", "pod", name), risk=risk)
+    yield Remedy("if the helpers need no lease, give later pods konductor.io/early-release: main-container")
 
 
 def _of_shortage(namespace: str, shortage: Shortage) -> Iterator[Remedy]:
@@ -325,11 +384,7 @@ def _raising(graph: WaitGraph, waits: Iterable[Wait]) -> Iterator[Remedy]:
 def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     match status := graph.statuses.get(ref):
         case None:
-            if guess := did_you_mean(ref.name, {each.name for each in graph.statuses if each.kind == ref.kind}):
-                yield Remedy(f"correct the name, if you meant {ref.kind.lower()}/{guess}")
-            options = (*_SPEC.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
-            command = command_line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
-            yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command)
+            yield from _of_absent(graph, ref)
         case PermitStatus() if status.pauses:
             for pause in status.pauses:
                 command = _koncli(ref._replace(key=pause.key), "resume")
@@ -347,9 +402,24 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
             yield from _of_gate(graph, status)
 
 
+def _of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
+    risk = ""
+    if meant := similar_object(ref, graph.statuses):
+        wrong = [
+            word for word, differs in (("kind", meant.kind != ref.kind), ("name", meant.name != ref.name)) if differs
+        ]
+        yield Remedy(f"correct the {' and the '.join(wrong)}, if you meant {meant.id}")
+        risk = f"its users do not wait for those of {meant.id}"
+    options = (*_SPEC.get(ref.kind, ()), *["--keyed"] * bool(ref.key))
+    command = command_line("koncli", ref.kind.lower(), "create", ref.name, *options, "-n", ref.namespace)
+    yield Remedy(f"if the name is right, apply the manifest of {ref.parent.id}, or create it", command, risk=risk)
+
+
 def _of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
     conditions = [] if gate.override else unmet(gate)
-    for condition in sorted(conditions, key=lambda check: observed_state(check.message) != "Failed")[:1]:
+    failed = [check for check in conditions if observed_state(check.message) in {"Failed", "Stopped"}]
+    yield from map(Remedy, dict.fromkeys(check.remedy for check in conditions if check.remedy))
+    for condition in (failed or [check for check in conditions if not check.remedy])[:1]:
         target, state = condition.ref, observed_state(condition.message)
         if state == ABSENT:
             yield Remedy(f"create {target.id}, or correct its name in the gate")
@@ -360,8 +430,16 @@ def _of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
                 yield _rerun(graph, FailedWork(ref, failure.shown, failure))
             else:
                 yield _running_again(target.name, target.namespace)
+        elif target.kind == "Job" and state == "Stopped":
+            command = f"{_kubectl(target.namespace, 'delete', target.id)} && {_reopen_command(gate.ref)}"
+            text = (
+                f"if it has not run again since, delete it, reset the gate, and apply the manifest of {target.id} again"
+            )
+            yield Remedy(text, command, is_partial=True)
         else:
             yield Remedy(f"see why {target.id} is not {condition.state}", _describe(target), "inspect")
+            for failure in failures(graph.statuses.get(target))[:1] if state == "Failed" else ():
+                yield _rerun(graph, FailedWork(target, failure.shown, failure))
     if gate.override == "Closed":
         yield Remedy("let its conditions decide again", _koncli(gate.ref, "auto"))
     if gate.total:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from konductor_core.explain.live.caps import cap_of, terms
-from konductor_core.explain.live.graph import is_lock, unmet
+from konductor_core.explain.live.graph import is_lock, is_superseded, unmet
+from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.once import OnceStatus
+from konductor_core.models.pauses import describe_slots
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.semaphore import SemaphoreStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
@@ -39,6 +41,7 @@ __all__ = [
     "headline",
     "hindered",
     "holding",
+    "idle",
     "lacking",
     "named",
     "of_guest",
@@ -46,6 +49,7 @@ __all__ = [
     "recorded",
     "replacing",
     "standing",
+    "superseded",
     "taking_part",
     "waiting",
     "without_room",
@@ -131,6 +135,7 @@ def _asking(graph: WaitGraph, wait: Wait) -> str:
         facts = [f"{facts[0]}, {status.available} of {status.spec.permits} {_are(status.available)} free"]
         draining = [slot for lease in status.holders for slot in lease.slots if slot not in status.spec.slots]
         facts += [f"removed slots count until they are released: {named(draining)}"] if draining else []
+        facts += [describe_slots(status.paused_slots, graph.now_ms)] if status.paused_slots else []
     elif isinstance(status, SemaphoreStatus):
         facts.append("the semaphore is paused, so it gives none")
     next_up = "it is to run it next" if wait.ref.kind == Kind.ONCE else "it is next"
@@ -197,6 +202,8 @@ def holding(graph: WaitGraph, held: Held) -> str:
         left = about(max(0, (lease.expires_ms or 0) - graph.now_ms))
         return f"{held.holder}{where} was granted {what}, and must confirm it within {left}"
     verb = "run" if held.ref.kind == Kind.ONCE else "held"
+    if lease.due_ms and not lease.overdue_ms:
+        age += f" (maxHold leaves it {about(max(0, lease.due_ms - graph.now_ms))})"
     return f"{held.holder}{where} has {verb} {what} for {age}; {_until(graph, held)}"
 
 
@@ -204,6 +211,8 @@ def _until(graph: WaitGraph, held: Held) -> str:
     lease = held.lease
     if lease.superseded_by:
         return f"{lease.superseded_by} has asked it to stop, and goes on when it has"
+    if lease.overdue_ms:
+        return "it has exceeded maxHold, and was asked to stop"
     if held.end:
         return f"it is kept until {held.end}" + ("" if lease.members else ", although none of its pods runs now")
     if lease.expires_ms is None:
@@ -220,6 +229,14 @@ def hindered(obstacle: Obstacle) -> str:
     if obstacle.node:
         return f"{obstacle.who} is on node {obstacle.node}, which is not ready: it may be dead, or cut off and at work"
     return f"{obstacle.who} cannot {'create its pods' if obstacle.is_quota else 'start'}: {obstacle.text}"
+
+
+def idle(work: SuspendedJob | FinishedPod) -> str:
+    """Describe why a Job or a holder does no work."""
+    if isinstance(work, SuspendedJob):
+        return f"job/{work.name} is suspended, and starts no pod until a user or a queue such as Kueue resumes it"
+    running = f"{named(work.helpers)} {_are(len(work.helpers))} running"
+    return f"the main container of pod {work.name} has ended, but the pod keeps its leases while {running}"
 
 
 def recorded(hold: Hold) -> str:
@@ -255,16 +272,28 @@ def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str
         who += f", {'indexes' if indexes[1:] else 'index'} {named(sorted(indexes, key=int))},"
     if first.is_superseded:
         return f"{who} was superseded, as the onConflict of its mutex asks"
+    if first.follows_superseded:
+        return f"{who} has ended because work that it needs was superseded"
     if interruption:
         return f"{who} failed: {first.short_reason or first.reason}; {recorded(interruption)}"
     waited = f" in its wait for {named(first.waited_for.split())}" if first.waited_for else ""
-    return f"{who} failed{waited}: {first.short_reason or first.reason}"
+    retry = "; it has tries left" if first.has_tries_left else ""
+    return f"{who} failed{waited}: {first.short_reason or first.reason}{retry}"
+
+
+def superseded(objects: Sequence[str]) -> str:
+    """Describe the objects that superseded work has left behind."""
+    return f"superseded work needs no action: {named(objects)}"
 
 
 def lacking(status: Status) -> str:
     """Return the clause on what an object lacks that no known Job or pod is about to give it."""
     if isinstance(status, GateStatus):
-        return "".join(f"; it needs {each.ref.id} {each.state}: {each.message}" for each in unmet(status)[:3])
+        needs = ""
+        for check in unmet(status)[:3]:
+            wanted = f"at least {check.value}" if check.value else check.state
+            needs += f"; it needs {check.ref.id} {wanted}: {check.message}"
+        return needs
     return "; no Job or pod is known to bring them" if isinstance(status, BarrierStatus) else ""
 
 
@@ -292,11 +321,13 @@ def headline(graph: WaitGraph, ref: ObjectRef, subject: str, *, with_deadline: b
     return f"{subject}: {_progress(status, with_deadline=with_deadline)}{_failed(status)}"
 
 
-def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911 - a table
+def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911, PLR0912 - a table
     """Return what an object is or has, without a subject; nothing if its `_progress` describes it."""
     match status := graph.statuses.get(ref):
         case None if not graph.is_unused_key(ref):
             return "does not exist yet"
+        case BarrierStatus() | WaitGroupStatus() | GateStatus() if is_superseded(status):
+            return "is superseded" + (f": {status.reason}" if status.phase == "Failed" else "")
         case BarrierStatus(phase="Failed") | WaitGroupStatus(phase="Failed") | GateStatus(phase="Failed"):
             return f"has failed: {status.reason}"
         case BarrierStatus(phase="Open"):
@@ -338,6 +369,8 @@ def _progress(status: Status | None, *, with_deadline: bool) -> str:
             return f"{status.executor} runs it"
         case SemaphoreStatus():
             in_use = f"{status.in_use} of {counted(status.spec.permits, 'permit')} in use"
+            if status.paused_slots:
+                in_use = f"{describe_slots(status.paused_slots, status.now_ms)}; {in_use}"
             return in_use if status.spec.window_ms is None else _starts(status)
     return "nothing is known to use this key"
 
@@ -348,9 +381,12 @@ def _failed(status: Status | None) -> str:
         return f"; {counted(status.failures, 'run')} failed, the last by {status.failed_by}: {status.reason}"
     if not isinstance(status, BarrierStatus | WaitGroupStatus) or not status.failures:
         return ""
-    first, *others = status.failures
+    first, *others = sorted(status.failures, key=lambda failure: not failure.needs_action)
     text = "" if blames(status.reason, first.shown) else f"; {first.summary}"
-    return text + (f"; also failed: {named([each.shown for each in others])}" if others else "")
+    for word, needs_action in (("failed", True), ("superseded", False)):
+        if names := [failure.shown for failure in others if failure.needs_action == needs_action]:
+            text += f"; also {word}: {named(names)}"
+    return text
 
 
 def _spaced(phase: str) -> str:

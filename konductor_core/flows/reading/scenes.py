@@ -12,11 +12,12 @@ from konductor_core.flows.maintenance.pod_notes import unknown_among
 from konductor_core.flows.protocol.objects import events, list_objects
 from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Flow
-from konductor_core.flows.reading import origins, shortages
+from konductor_core.flows.reading import idle, origins, shortages
+from konductor_core.flows.reading.idle import IdleWork
 from konductor_core.flows.reading.obstacles import Obstacle, parse
 from konductor_core.flows.reading.snapshots import READERS, listeners_of, read_keys, waiters_of
 from konductor_core.gates.evaluate import references
-from konductor_core.models import GateStatus, PermitStatus
+from konductor_core.models import BarrierStatus, GateStatus, MutexStatus, PermitStatus, WaitGroupStatus
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
@@ -34,6 +35,7 @@ __all__ = [
     "OBJECTS_READ",
     "Awaited",
     "NamespaceSnapshot",
+    "behind_holds",
     "named_object",
     "read_awaited",
     "read_failed_waits",
@@ -74,6 +76,7 @@ class Awaited:
     listeners: dict[ObjectRef, tuple[Listener, ...]] = field(default_factory=dict)
     obstacles: tuple[Obstacle, ...] = ()
     shortages: tuple[Shortage, ...] = ()
+    idle: IdleWork = field(default_factory=IdleWork)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +113,8 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Namespace
             read, more = yield from read_object(ref, first.key if first and first.parent == ref else "")
             statuses += read
             unread += more
-    statuses += yield from _read_idle_keys(statuses, [*_behind_gates(statuses), *_behind_holds(statuses)])
+    statuses += yield from _read_idle_keys(statuses, [*_behind_gates(statuses), *behind_holds(statuses)])
+    statuses += yield from _read_idle_keys(statuses, _contested_by_failures(statuses))
     awaited = yield from read_awaited(namespace)
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
@@ -127,13 +131,25 @@ def _behind_gates(statuses: list[Status]) -> list[ObjectRef]:
     return named
 
 
-def _behind_holds(statuses: Iterable[Status]) -> list[ObjectRef]:
+def behind_holds(statuses: Iterable[Status]) -> list[ObjectRef]:
     """Return the Jobs and barriers until which these objects are held."""
     refs = []
     for status in statuses:
         if isinstance(status, PermitStatus):
             ends = [HoldEnd.of(lease.holder, status.namespace) for lease in status.holders if lease.hold]
             refs += [end.ref for end in ends if end]
+    return refs
+
+
+def _contested_by_failures(statuses: Sequence[Status]) -> list[ObjectRef]:
+    """Return the keys of mutexes with `onConflict` that failed work acquires. They decide if it can run again."""
+    latches = [status for status in statuses if isinstance(status, BarrierStatus | WaitGroupStatus)]
+    locks = sorted({lock for latch in latches for failure in latch.failures for lock in failure.locks.split()})
+    refs = []
+    for mutex in statuses:
+        if isinstance(mutex, MutexStatus) and mutex.spec.on_conflict != "Queue" and not mutex.key:
+            prefix = f"{mutex.ref.id}/"
+            refs += [mutex.ref._replace(key=lock.removeprefix(prefix)) for lock in locks if lock.startswith(prefix)]
     return refs
 
 
@@ -169,7 +185,7 @@ def read_with_hosts(namespace: str, what: str = "") -> Flow[NamespaceSnapshot]:
     """Read a namespace and its hosts. `what` may name an object that comes first. Raises `Unavailable`."""
     scene = yield from read_scene(namespace, named_object(what, namespace))
     shared = yield from read_hosts(namespace, what)
-    idle = yield from _read_idle_keys(scene.statuses, [ref for host in shared for ref in _behind_holds(host.statuses)])
+    idle = yield from _read_idle_keys(scene.statuses, [ref for host in shared for ref in behind_holds(host.statuses)])
     return replace(scene, statuses=(*scene.statuses, *idle), hosts=tuple(shared))
 
 
@@ -254,9 +270,9 @@ def read_awaited(namespace: str) -> Flow[Awaited]:
     queues, listening = (_by_object(rows_of(reply, name), namespace) for name in ("waiters", "listeners"))
     waiters = {ref: waiters_of(ref, rows) for ref, rows in queues.items()}
     listeners = {ref: named for ref, rows in listening.items() if (named := listeners_of(rows))}
-    return Awaited(
-        int(reply["now"]), waiters, listeners, parse(reply["obstacles"]), (yield from shortages.read(namespace))
-    )
+    without_room = yield from shortages.read(namespace)
+    idle_work = yield from idle.read(namespace)
+    return Awaited(int(reply["now"]), waiters, listeners, parse(reply["obstacles"]), without_room, idle_work)
 
 
 def _by_object(rows: list[dict[str, Any]], namespace: str) -> dict[ObjectRef, list[dict[str, Any]]]:

@@ -22,23 +22,28 @@ class Occupant(NamedTuple):
     """A pod that takes up room while its `holder` waits for a lock."""
 
     holder: str
+    """The holder that waits."""
     namespace: str
+    """The pod's namespace."""
     pod: str
+    """The pod's name."""
     job: str = ""
+    """The pod's Job, if it has one."""
 
 
 class Shortage(NamedTuple):
-    """The hold `holder` has a pod that cannot be scheduled or, if it `is_quota`, a Job whose pods are refused.
-
-    `name` is that pod or Job, and `text` has the reason that Kubernetes gives. The `occupants` have the room and wait
-    for the hold's lock, which is a deadlock.
-    """
+    """A hold has no room for its next pod."""
 
     holder: str
+    """The hold."""
     name: str
+    """The pod that cannot be scheduled, or the Job whose pods are refused."""
     text: str
+    """The reason that Kubernetes gives."""
     is_quota: bool = False
+    """True if a quota refuses the Job's pods."""
     occupants: tuple[Occupant, ...] = ()
+    """The pods that have the room and wait for the hold's lock, which is a deadlock."""
 
 
 def publish(namespace: str, shortages: Sequence[Shortage]) -> Flow[None]:

@@ -1,0 +1,62 @@
+"""Jobs and pods that Redis takes for work in progress, and that do none. The controller notes them for `explain`."""
+
+from __future__ import annotations
+
+import json
+from typing import NamedTuple
+
+from konductor_core.errors import Unreadable
+from konductor_core.flows.protocol.steps import Command, Flow
+from konductor_core.flows.protocol.unreadable import MISREAD
+from konductor_core.flows.reading.obstacles import MOST, printable
+from konductor_core.storage import keys as layout
+from konductor_core.values.durations import WAITER_TTL
+
+__all__ = ["FinishedPod", "IdleWork", "SuspendedJob", "publish", "read"]
+
+
+class SuspendedJob(NamedTuple):
+    """A suspended Job that `owes` arrivals to these objects. It may name each with and without its run."""
+
+    name: str
+    owes: tuple[str, ...] = ()
+
+
+class FinishedPod(NamedTuple):
+    """A pod whose main containers have ended, and whose `helpers` run on."""
+
+    name: str
+    helpers: tuple[str, ...]
+
+
+class IdleWork(NamedTuple):
+    """The note of one namespace."""
+
+    jobs: tuple[SuspendedJob, ...] = ()
+    pods: tuple[FinishedPod, ...] = ()
+
+
+def publish(namespace: str, idle: IdleWork) -> Flow[None]:
+    """Replace the note of a namespace. It vanishes after a minute, unless it is published again."""
+    key = layout.idle(namespace)
+    note = {"jobs": [job._asdict() for job in idle.jobs[:MOST]], "pods": [pod._asdict() for pod in idle.pods[:MOST]]}
+    yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if any(idle) else ("UNLINK", key))
+
+
+def read(namespace: str) -> Flow[IdleWork]:
+    """Read the note of a namespace. Any pod may write there, so a malformed note counts as none."""
+    try:
+        stored = yield Command(("GET", layout.idle(namespace)))
+    except Unreadable:
+        return IdleWork()
+    try:
+        note = json.loads(stored or "{}")
+        jobs = [SuspendedJob(printable(row["name"]), _names(row["owes"])) for row in note["jobs"][:MOST]]
+        pods = [FinishedPod(printable(row["name"]), _names(row["helpers"])) for row in note["pods"][:MOST]]
+    except MISREAD:
+        return IdleWork()
+    return IdleWork(tuple(jobs), tuple(pods))
+
+
+def _names(stored: list[object]) -> tuple[str, ...]:
+    return tuple(map(printable, stored[:MOST]))
