@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from koncli.follow import AT_ONCE, Feeder, Follower
+from koncli.hold_barriers import HoldBarriers
 from koncli.ui.histories import Histories
 from koncli.ui.state import State
 from konductor_core.client import Konductor
@@ -61,6 +62,7 @@ class Feed:
         self._unreadable: dict[ObjectRef, Unreadable] = {}
         self._surroundings = NamespaceSnapshot(client.namespace, ())
         self._failed_waits: dict[tuple[Kind, str], dict[str, ObjectRef]] = {}
+        self._hold_barriers = HoldBarriers(client)
         self._beyond: frozenset[tuple[Kind, str]] = frozenset()
         self._ahead_ms = 0.0
         """The server's clock less the local monotonic one."""
@@ -106,7 +108,7 @@ class Feed:
             unread = len(self._beyond - self._read_objects.keys()) + sum(unread for _, unread in read)
             failed = {pod: ref for key in self._read_objects for pod, ref in self._failed_waits.get(key, {}).items()}
             scene = replace(self._surroundings, statuses=statuses, unread=unread, failed_waits=failed)
-            state = State.at(now_ms, scene)
+            state = State.at(now_ms, self._hold_barriers.added_to(scene))
             return replace(state, trouble=self._trouble, partial=partial, unreadable=dict(self._unreadable))
 
     def keys(self, ref: ObjectRef) -> Sequence[Status]:
@@ -132,6 +134,7 @@ class Feed:
     def _find(self) -> list[tuple[Kind, str]]:
         found = self._client.objects()
         self._note(self._client.driver.run(read_surroundings(self.namespace)))
+        self._hold_barriers.note_hosts(self._surroundings.hosts)
         with self._lock:
             self._beyond = frozenset(found[OBJECTS:])
             for key in self._read_objects.keys() - found:  # no nudge tells that the server was emptied
@@ -154,7 +157,9 @@ class Feed:
         try:
             statuses, unread = self._client.driver.run(read_object(ref))
             self._failed_waits[key] = self._client.driver.run(read_failed_waits(statuses))
+            self._hold_barriers.note(ref, statuses)
         except NotFound:
+            self._hold_barriers.note(ref, ())
             self._read_awaited()
             with self._lock:
                 self._read_objects.pop(key, None)

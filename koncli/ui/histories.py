@@ -55,6 +55,7 @@ class Histories:
         self._changes: Counter[tuple[str, str]] = Counter()
         self._known: dict[ObjectRef, _Known] = {}
         self._keys: dict[ObjectRef, tuple[list[Status], int]] = {}
+        self._leases: dict[ObjectRef, _Known] = {}
 
     def changed(self, kind: str, name: str) -> None:
         """Note that an object may have new events."""
@@ -66,6 +67,19 @@ class Histories:
         with suppress(Unavailable), ThreadPoolExecutor(AT_ONCE) as pool:  # the feed notices an outage, too
             list(pool.map(self._read, old, repeat(limit)))
         return {ref: self._known.get(ref, _Known()).events[-limit:] for ref in refs}
+
+    def of_leases(self, status: Status | None) -> Sequence[Event]:
+        """Return all events that Redis has about the leases of an object, or of its keys, oldest first."""
+        if not isinstance(status, PermitStatus):
+            return ()
+        ref = status.ref
+        known, changes = self._leases.get(ref, _Known(changes=-1)), self._changes[ref.kind, ref.name]
+        if known.changes != changes and not self._is_away():
+            keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name)
+            with suppress(Unavailable, Unreadable):
+                read = self._client.driver.run(events(keys, EVENTS_READ, None, of_keys=status.spec.keyed))
+                known = self._leases[ref] = _Known(read, EVENTS_READ, changes)
+        return known.events
 
     def recent(self, statuses: Iterable[Status]) -> Mapping[ObjectRef, Sequence[Event]]:
         """Return the newest events of all objects that were used, and of the keys that were used last."""

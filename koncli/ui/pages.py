@@ -10,9 +10,9 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from koncli.ui import assets, links
 from koncli.ui.namespaces import Namespaces
-from koncli.ui.views import grid, holder, objects, overview, pipeline
+from koncli.ui.views import grid, holder, leases, objects, overview, pipeline
 from konductor_core.errors import KonductorError, NotFound, Unavailable, one_line
-from konductor_core.values.durations import date_time
+from konductor_core.values.durations import date_time, to_ms
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_key, check_name, check_namespace
 
@@ -127,16 +127,19 @@ class Pages:
             case [kind, name]:
                 key = query.get("key", "")
                 ref = ObjectRef(Kind.parse(kind), namespace, check_name(name), check_key(key) if key else "")
-                return self._object(feed, ref)
+                return self._object(feed, ref, query.get("since", ""))
             case _:
                 raise NotFound(f"there is no page /{namespace}/{rest}", hint=f"/{namespace} has the overview")
 
-    def _object(self, feed: Feed, ref: ObjectRef) -> Page:
+    def _object(self, feed: Feed, ref: ObjectRef, since: str) -> Page:
         state = feed.state(ref)
         if error := state.unreadable.get(ref.parent):
             raise error
         state = replace(state, histories=feed.histories.of([ref]))
         content = objects.view(state, ref, feed.keys(ref))
+        events = feed.histories.of_leases(state.graph.statuses.get(ref.parent))
+        span_ms = to_ms(since, what="since") if since else None
+        content |= {"since": since, "lanes": leases.draw(state, ref, events, span_ms)}
         return self._fill("object.html", f"{ref.id} · {ref.namespace}", state, content)
 
     def _fill(self, template: str, title: str, state: State | None, content: Mapping[str, Any]) -> Page:

@@ -6,9 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from koncli.screen.board import Board
 from koncli.ui.feeds import Feed
 from konductor_core import Konductor
+from konductor_core.values.process import Owner
 from tests.support.servers import until
+from tests.ui.serving import queue
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -73,3 +76,21 @@ def test_an_object_beyond_the_limit_is_read_when_it_is_named_or_changes(
     k.mutex("b").lock(holder="worker")
     until(lambda: shown(feed) == ["mutex/a", "mutex/b"], "the changed one is known")
     assert feed.state().scene.unread == 1
+
+
+def test_the_page_and_top_follow_an_idle_hold_to_its_barrier(k: Konductor, feed: Feed) -> None:
+    k.mutex("staging").define()
+    k.barrier("tested").define(2, keyed=True, timeout="1h")
+    for run in range(1, 30):
+        k.barrier("tested", key=f"v{run}").arrive("deploy")
+    pod = k.as_pod(is_hold=True, owner=Owner("deploy", "uid", "node"))
+    pod.mutex("staging").lock(holder="barrier/tested/v1", timeout=0).release()
+    queue(k, "mutex/staging", "next")
+    board = Board(k)
+    board.follower.read_all()
+    feed.start()
+    until(lambda: not feed.is_partial, "the first read")
+    for causes in (k.stuck().causes, board.picture().causes, feed.state().causes):
+        assert [cause.object for cause in causes] == ["barrier/tested/v1"]
+    k.barrier("tested", key="v1").arrive("test")
+    until(lambda: [cause.type for cause in feed.state().causes] == ["held"], "the opening")

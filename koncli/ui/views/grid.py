@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from koncli.output.tables import phase_of
 from koncli.ui.views.shares import share_of
 from konductor_core.explain.live.graph import failures
 from konductor_core.explain.live.sentences import named
@@ -81,7 +82,7 @@ def _order(status: Status) -> tuple[float, int]:
 
 
 def _cell(status: Status) -> Cell:
-    failed, phase = failures(status), status.phase
+    failed, phase = [failure for failure in failures(status) if failure.needs_action], phase_of(status)
     tone = "upstream" if failed and all(each.waited_for for each in failed) else "failed"
     names = named([each.shown for each in failed])
     return Cell(status.ref.id, phase, share_of(status).text, names, tone if failed or phase == "Failed" else "")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any, Final
 
-from koncli.output.tables import event_facts, labels_text, pause_fields
+from koncli.output.tables import event_facts, labels_text, pause_fields, phase_of
 from koncli.output.views import view_of
 from koncli.ui.views.load import chart
 from koncli.ui.views.shares import glance, share_of
@@ -61,7 +61,7 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
         "waiting": waiting,
         "parts_shown": () if is_keyed else _with_failures(status, _parts(status)),
         "conditions": status.checks if isinstance(status, GateStatus) else (),
-        "keys": [(each, share_of(each)) for each in keys],
+        "keys": [(each, phase_of(each), share_of(each)) for each in keys],
         "load": chart(status, events, state.graph) if isinstance(status, SemaphoreStatus) else None,
         "events": [(event, _facts(ref, event)) for event in reversed(events[-EVENTS_SHOWN:])],
     }
@@ -94,7 +94,10 @@ def _with_failures(
     status: Status | None, parts: list[tuple[str, int | None, str]]
 ) -> list[tuple[str, int | None, str]]:
     """Return the participants with those first that have failed."""
-    failed = {each.shown: (each.shown, each.at_ms, "failed") for each in failures(status)}
+    failed = {
+        each.shown: (each.shown, each.at_ms, "failed" if each.needs_action else "superseded")
+        for each in failures(status)
+    }
     return [*failed.values(), *(each for each in parts if each[0] not in failed)]
 
 

@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 from koncli.arguments.targets import parse_selector
 from koncli.ui.views.shares import Share, glance
 from konductor_core.errors import InvalidInput
+from konductor_core.explain.live.sentences import superseded
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -43,8 +44,10 @@ def view(state: State, query: Mapping[str, str]) -> dict[str, Any]:
         found = list(_chosen(state, **wanted))
     except InvalidInput as error:
         found, problem = [], error.message
+    left = [ref.id for ref in state.graph.superseded]
     return {
         "rows": [_row(state, status) for status in (found if query.get("all") else found[:ROWS_SHOWN])],
+        "superseded": superseded(left) if left else "",
         "found": len(found),
         "every": f"?{urlencode({**wanted, 'all': 1})}",
         "total": len(state.scene.statuses),

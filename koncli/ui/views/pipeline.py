@@ -6,11 +6,12 @@ from collections import Counter
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from koncli.output.tables import phase_of
 from koncli.ui.uses import Use
 from koncli.ui.views import timeline
 from koncli.ui.views.graph import draw
 from koncli.ui.views.shares import share_of
-from konductor_core.explain.live.graph import failures, unmet
+from konductor_core.explain.live.graph import failures, is_superseded, unmet
 from konductor_core.explain.live.sentences import counted
 from konductor_core.explain.past.runs import PAUSE
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from koncli.ui.uses import How
     from konductor_core.explain.past.activities import Activity
     from konductor_core.explain.past.runs import Run
+    from konductor_core.models import Check
     from konductor_core.values.origins import Origins
 
     States = dict[str, tuple[str, str]]
@@ -39,6 +41,7 @@ _DONE: Final[dict[str, How]] = {
     "arrived": "arrives",
     "failed": "arrives",
 }
+_SUPERSEDED: Final = ("superseded", "superseded")
 _DOING: Final = {"waits": "waits", "holds": "works", "arrives": "arrived"}
 
 
@@ -64,7 +67,7 @@ def view(
         states = _past_shares(state.past.activities)
         states |= _past_states(run, origins, job_of, is_over=is_over) if run else {}
         states |= _states(state, present, job_of)
-        states |= {job: (phase.lower(), phase) for job, phase in ended.items()}
+        states |= {job: (phase.lower(), phase) for job, phase in ended.items() if states.get(job) != _SUPERSEDED}
     shown |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     return {"drawing": draw(uses, states), **shown}
 
@@ -90,6 +93,8 @@ def _past_states(run: Run, origins: Origins, job_of: JobOf, *, is_over: bool) ->
 
 
 def _past_state(last: Activity, origins: Origins, *, is_over: bool) -> tuple[str, str]:
+    if last.outcome == "superseded":
+        return _SUPERSEDED
     if word := timeline.FAILURES.get(last.outcome):
         return word, "failed"
     if last.kind == "arrived":
@@ -146,19 +151,29 @@ def _conditions(state: State) -> Iterator[Use]:
 def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
     """Return the states of the present. A wait says more about a job than a lease or an arrival."""
     found = {
-        each.ref.relative_to(state.namespace): ("met", "ready") if each.met else ("not met", "waiting")
+        each.ref.relative_to(state.namespace): _condition_state(each)
         for status in state.scene.statuses
         for each in getattr(status, "checks", ())
     }
-    found |= {each.ref.id: (share_of(each).text, each.phase) for each in state.scene.statuses}
+    found |= {each.ref.id: (share_of(each).text, phase_of(each)) for each in state.scene.statuses}
     missing = {job_of(each.shown) for status in state.scene.statuses for each in getattr(status, "missing", ())}
     for use in sorted(present, key=lambda use: list(_DOING).index(use.how), reverse=True):
         word = "expected" if use.how == "arrives" and use.actor in missing else _DOING[use.how]
         found[use.actor] = word, word
     upstream, failed = ("upstream failed", "upstream"), ("failed", "failed")
-    found |= {job_of(pod): upstream for pod in state.graph.failed_waits}
+    for pod, ref in state.graph.failed_waits.items():
+        found[job_of(pod)] = _SUPERSEDED if is_superseded(state.graph.statuses.get(ref)) else upstream
     for status in state.scene.statuses:
-        found |= {job_of(each.shown): upstream if each.waited_for else failed for each in failures(status)}
-        if failures(status) and all(each.waited_for for each in failures(status)):
+        found |= {job_of(failure.shown): _SUPERSEDED for failure in failures(status) if not failure.needs_action}
+    for status in state.scene.statuses:
+        real = [failure for failure in failures(status) if failure.needs_action]
+        found |= {job_of(failure.shown): upstream if failure.waited_for else failed for failure in real}
+        if real and all(failure.waited_for for failure in real):
             found[status.ref.id] = share_of(status).text, "upstream"
     return found
+
+
+def _condition_state(condition: Check) -> tuple[str, str]:
+    if condition.met:
+        return "met", "ready"
+    return _SUPERSEDED if condition.is_superseded else ("not met", "waiting")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple, cast
 
+from koncli.output.tables import phase_of
 from konductor_core.explain.live.sentences import counted
 from konductor_core.models import (
     BarrierStatus,
@@ -42,7 +43,7 @@ def glance(state: State, status: Status) -> tuple[str, Share]:
     if status.spec.keyed and not status.ref.key:
         phase = "Paused" if getattr(status, "pauses", ()) else "Keyed"
         return phase, Share(0, 0, f"{counted(state.keys[status.ref], 'key')} in use")
-    return status.phase, share_of(status)
+    return phase_of(status), share_of(status)
 
 
 def share_of(status: Status) -> Share:

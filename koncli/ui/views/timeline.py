@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.past.runs import Run
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["FAILURES", "WIDTH", "Scale", "view"]
+__all__ = ["FAILURES", "LEAST_WIDTH", "WIDTH", "Scale", "view"]
 
 WIDTH: Final = 1_000
 """The width of a drawing in its own units. It is as wide as the page has room."""
@@ -40,8 +40,9 @@ FAILURES: Final = {
     "abandoned": "died",
     "ejected": "refused",
     "failed": "failed",
+    "superseded": "superseded",
 }
-"""The failure of a pod by the event that ended what it did."""
+"""How a pod has failed or was dropped, by the event that ended what it did."""
 
 
 class Scale(NamedTuple):
@@ -71,6 +72,7 @@ class Bar(NamedTuple):
     kind: str
     is_critical: bool
     text: str
+    is_superseded: bool
 
 
 class Row(NamedTuple):
@@ -125,7 +127,7 @@ def _row(actor: str, found: Iterable[Activity], scale: Scale, marked: Collection
     for each in found:
         x, end = scale.x(each.start_ms), scale.x(scale.end_ms if each.end_ms is None else each.end_ms)
         width = 0.0 if each.kind in {"arrived", "started", "failed"} else max(LEAST_WIDTH, round(end - x, 1))
-        bars.append(Bar(x, width, each.kind, each in marked, deed(graph, each)))
+        bars.append(Bar(x, width, each.kind, each in marked, deed(graph, each), each.outcome == "superseded"))
     bars.sort(key=lambda bar: bar.kind == "waited")  # thin ones are drawn over high ones
     facts = _facts(found, scale.end_ms)
     return Row(actor, bars, facts, any(bar.is_critical for bar in bars))
@@ -142,7 +144,7 @@ def _facts(found: Iterable[Activity], now_ms: int) -> list[str]:
 
 def _fact(kind: str, ref: ObjectRef, some: Sequence[Activity], now_ms: int) -> str:
     if kind == "failed":
-        return f"failed before it arrived at {ref.id}"
+        return f"{FAILURES[some[-1].outcome]} before it arrived at {ref.id}"
     notes = [f"{len(some)} times"] if len(some) > 1 else []
     notes += [FAILURES[some[-1].outcome]] if some[-1].outcome in FAILURES else []
     noted = f" ({', '.join(notes)})" if notes else ""

@@ -1,0 +1,120 @@
+"""The leases of one object as a timeline, with a lane for each slot or permit."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from koncli.output.leases import cells, summary
+from koncli.ui.views.timeline import LEAST_WIDTH, WIDTH, Scale
+from konductor_core.explain.past.lease_history import lease_history
+from konductor_core.models import PermitStatus
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from koncli.ui.state import State
+    from konductor_core.explain.past.lease_history import LeaseHistory
+    from konductor_core.explain.past.leases import PastLease
+    from konductor_core.models import Event
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["Lanes", "draw", "lanes_of"]
+
+LANES_SHOWN: Final = 40
+ROWS_SHOWN: Final = 10
+PERIODS: Final = ("15m", "1h", "12h", "24h")
+
+_STYLES: Final = {
+    **dict.fromkeys(("overdue", "expired", "force-released", "failed"), "failed"),
+    **dict.fromkeys(("superseded", "lapsed", "returned", "unknown"), "superseded"),
+}
+
+
+class Bar(NamedTuple):
+    """One lease in a lane. `x` and `width` are in percent."""
+
+    x: float
+    width: float
+    style: str
+    label: str
+    text: str
+
+
+class Lanes(NamedTuple):
+    """The content of leases.html. `hidden` counts the lanes that are left out; `rows` are the latest leases."""
+
+    bars: dict[str, list[Bar]]
+    hidden: int
+    scale: Scale
+    rows: list[dict[str, str]]
+    summary: list[tuple[str, str]]
+    periods: Sequence[str] = PERIODS
+
+
+def draw(state: State, ref: ObjectRef, events: Sequence[Event], span_ms: int | None) -> Lanes | None:
+    """Return the timeline of an object or key; None if it has had no leases."""
+    family = [status for status in state.scene.statuses if status.ref.parent == ref.parent]
+    statuses = sorted((status for status in family if isinstance(status, PermitStatus)), key=lambda status: status.key)
+    if not statuses:
+        return None
+    history = lease_history(ref, statuses, events, state.scene.origins, state.read_ms, span_ms=span_ms)
+    if not history.leases and span_ms is None:
+        return None
+    scale, lanes = _scale(history, span_ms), lanes_of(history)
+    latest = set(sorted(lanes, key=lambda name: -_end(history, lanes[name][-1]))[:LANES_SHOWN])
+    bars = {name: [_bar(history, lease, scale) for lease in leases] for name, leases in lanes.items() if name in latest}
+    rows = [cells(history, lease) for lease in reversed(history.leases[-ROWS_SHOWN:])]
+    return Lanes(bars, len(lanes) - len(bars), scale, rows, summary(history))
+
+
+def lanes_of(history: LeaseHistory) -> dict[str, list[PastLease]]:
+    """Return the leases by the names of their lanes. Permits have no identity: a lease takes the first free lanes."""
+    slots: defaultdict[str, list[PastLease]] = defaultdict(list)
+    permits: defaultdict[str, list[list[PastLease]]] = defaultdict(list)
+    for lease in history.leases:
+        for slot in lease.slots:
+            slots[slot].append(lease)
+        if not lease.slots:
+            _place(history, lease, permits[lease.key])
+    named = dict(sorted(slots.items()))
+    noun = "permit" if history.ref.kind == Kind.SEMAPHORE else "holder"
+    for key, lanes in sorted(permits.items()):
+        for number, lane in enumerate(lanes, 1):
+            numbered = f"{key} {noun} {number}".lstrip()
+            named[numbered if len(lanes) > 1 else key or noun] = lane
+    return named
+
+
+def _place(history: LeaseHistory, lease: PastLease, lanes: list[list[PastLease]]) -> None:
+    wanted = min(lease.permits or 1, LANES_SHOWN) if history.ref.kind == Kind.SEMAPHORE else 1
+    for lane in lanes:
+        if _end(history, lane[-1]) <= (lease.granted_ms or 0):
+            lane.append(lease)
+            wanted -= 1
+            if not wanted:
+                return
+    lanes.extend([lease] for _ in range(wanted))
+
+
+def _end(history: LeaseHistory, lease: PastLease) -> int:
+    return history.now_ms + 1 if lease.end == "held" else lease.ended_ms or lease.seen_ms
+
+
+def _scale(history: LeaseHistory, span_ms: int | None) -> Scale:
+    """Return the period that was asked for, else the time from the first lease to the last."""
+    if span_ms is not None:
+        return Scale(history.start_ms, history.now_ms)
+    end_ms = max(_end(history, lease) for lease in history.leases)
+    return Scale(max(history.start_ms, history.leases[0].granted_ms or 0), min(end_ms, history.now_ms))
+
+
+def _bar(history: LeaseHistory, lease: PastLease, scale: Scale) -> Bar:
+    left = min(scale.x(lease.granted_ms or 0), WIDTH - LEAST_WIDTH)
+    width = max(LEAST_WIDTH, scale.x(_end(history, lease)) - left)
+    row = cells(history, lease)
+    text = "\n".join(f"{header.split()[0].lower()}: {cell}" for header, cell in row.items() if cell)
+    style = _STYLES.get(lease.stop.type if lease.stop else lease.end, "")
+    label = (row["JOB"] or lease.holder) if width > WIDTH / 25 else ""
+    return Bar(round(100 * left / WIDTH, 2), round(100 * width / WIDTH, 2), style, label, text)
