@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.check import holds, latches, locks, runs, sharing
+from konductor_core.check import conflicts, holds, latches, locks, runs, sharing
 from konductor_core.check.findings import TRIALS, Search
 from konductor_core.check.pipeline import Part, Pipeline
 from konductor_core.values.durations import MINUTE
@@ -45,6 +45,8 @@ _DOUBTS: Final = (
     runs.different_runs,
     holds.timeout_in_queue,
     holds.behind_own_hold,
+    conflicts.replaced_forever,
+    conflicts.skipped_arrivals,
 )
 """The searches for slips in manifests that can work. They add warnings."""
 

@@ -236,7 +236,8 @@ def _verb(ref: ObjectRef, verb: str, more: Sequence[str], words: _Words, *, sure
     elif verb in _OPENING:
         yield Step("open", {ref: 0}, name, sure)
     elif verb in _OWN_STEPS:
-        yield Step("delay" if words.get("--for") else _OWN_STEPS[verb], {ref: 0}, name, sure)
+        is_partial = words.get("--for") or words.get("--slot")  # it neither stops all grants for good, nor ends that
+        yield Step("delay" if is_partial else _OWN_STEPS[verb], {ref: 0}, name, sure)
     elif verb in _TAKING and ref.kind in LEASED:
         permits = words.get("--permits") or "1"
         amount = int(permits) if permits.isascii() and permits.isdigit() else 1

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 from konductor_core.check.commands import PROGRAM
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
 from konductor_core.check.reach import cap, share
-from konductor_core.errors import did_you_mean
 from konductor_core.explain.live.sentences import counted, named
-from konductor_core.gates.evaluate import references
+from konductor_core.gates.evaluate import reference_of, references
 from konductor_core.models import BarrierSpec, GateSpec
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import Kind
+from konductor_core.values.similar import similar_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.check.reach import Reach
 from konductor_core.values.identity import ObjectRef
 
-__all__ = ["cycles", "refused", "too_few_arrivals", "undefined", "unopened"]
+__all__ = ["awaited_objects", "cycles", "refused", "too_few_arrivals", "undefined", "unopened"]
 
 _DOES = {
     "wait": "waits for",
@@ -52,7 +52,8 @@ def undefined(search: Search) -> Iterator[Finding]:
     """Find names of objects that no manifest defines."""
     pipeline = search.pipeline
     known, spanning = pipeline.known, set(search.explained)
-    namespaces, awaited = {ref.namespace for ref in known}, _awaited(pipeline)
+    namespaces, awaited = {ref.namespace for ref in known}, awaited_objects(pipeline)
+    known |= pipeline.services.keys()
 
     def unknown(ref: ObjectRef, home: str, *, is_acquired: bool = False) -> str:
         if is_acquired and (hosts := [each for each in namespaces if ref.parent._replace(namespace=each) in known]):
@@ -69,16 +70,22 @@ def undefined(search: Search) -> Iterator[Finding]:
                     yield finding(workload.part, (step.word, ref.name), text, certain=step.sure and not step.on)
     for gate, spec in pipeline.objects.items():
         for ref in references(spec, gate.namespace) if isinstance(spec, GateSpec) else ():
-            if ref not in known and ref.namespace in namespaces and ref.kind != "Pod":  # a Job's pods get random names
+            # A Job's pods get random names.
+            if (
+                ref not in known
+                and ref.namespace in namespaces
+                and ref.kind != "Pod"
+                and not pipeline.why_unjudged(ref)
+            ):
                 search.explained |= {ref, gate}
                 text = f"{gate.id} waits for {unknown(ref, gate.namespace)}"
                 yield finding(pipeline.parts[gate], ("name", ref.name), text, certain=gate in awaited)
 
 
 def _unknown(ref: ObjectRef, home: str, known: set[ObjectRef]) -> str:
-    alike = {each.id: each for each in known if (each.kind, each.namespace) == (ref.kind, ref.namespace)}
-    guess = did_you_mean(ref.id, sorted(alike))
-    remedy = f"did you mean {alike[guess].relative_to(home)}?" if guess else "add its manifest"
+    is_own = ref.kind in set(Kind)  # a gate may also name workloads
+    guess = similar_object(ref, [other for other in known if (other.kind in set(Kind)) == is_own])
+    remedy = f"did you mean {guess.relative_to(home)}?" if guess else "add its manifest"
     return f"{ref.relative_to(home)}, which no manifest defines: {remedy}"
 
 
@@ -87,7 +94,7 @@ def _elsewhere(ref: ObjectRef, home: str, hosts: list[str]) -> str:
     return f"{ref.relative_to(home)}, which no manifest defines there: it is in namespace {min(hosts)}: {remedy}"
 
 
-def _awaited(pipeline: Pipeline) -> set[ObjectRef]:
+def awaited_objects(pipeline: Pipeline) -> set[ObjectRef]:
     """Return the objects that pods wait for, directly or through gates."""
     found = {step.ref for each in pipeline.workloads for step in each.steps if step.verb == "wait"}
     pending = list(found)
@@ -102,7 +109,7 @@ def _awaited(pipeline: Pipeline) -> set[ObjectRef]:
 
 def too_few_arrivals(search: Search) -> Iterator[Finding]:
     """Find barriers that expect more arrivals than all workloads together can bring."""
-    pipeline, awaited = search.pipeline, _awaited(search.pipeline)
+    pipeline, awaited = search.pipeline, awaited_objects(search.pipeline)
     best = search.reach(opened={*pipeline.objects, *awaited})
     for ref, spec in pipeline.objects.items():
         if not isinstance(spec, BarrierSpec) or ref in search.explained or pipeline.names(ref):
@@ -130,7 +137,7 @@ def unopened(search: Search) -> Iterator[Finding]:
     """Find wait groups that get no member, and onces that are never run."""
     pipeline = search.pipeline
     manual = {ref for ref in pipeline.objects if ref.kind in {Kind.ONCE, Kind.WAITGROUP}}
-    best = search.reach(opened={*pipeline.objects, *_awaited(pipeline)} - manual)
+    best = search.reach(opened={*pipeline.objects, *awaited_objects(pipeline)} - manual)
     for workload in pipeline.workloads:
         for step in workload.steps:
             if step.verb == "wait" and step.ref not in best.opened and step.ref not in search.explained:
@@ -184,8 +191,10 @@ def _missing(pipeline: Pipeline, reach: Reach) -> dict[ObjectRef, list[ObjectRef
     for ref, spec in pipeline.objects.items():
         if isinstance(spec, GateSpec):
             graph[ref] += [
-                other
-                for other, condition in zip(references(spec, ref.namespace), spec.conditions, strict=False)
+                reference_of(condition, ref.namespace)
+                for condition in spec.conditions
                 if not reach.meets(condition, ref.namespace)
             ]
+    for service in pipeline.services:
+        graph[service] += [pipeline.workloads[at].ref for at in pipeline.behind(service)]
     return graph

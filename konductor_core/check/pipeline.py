@@ -12,7 +12,9 @@ from typing import TYPE_CHECKING, Any, Final
 from konductor_core.check.commands import PROGRAM, steps_of, unseen
 from konductor_core.check.steps import Step, annotated
 from konductor_core.errors import InvalidInput
+from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.documents import load_yaml
+from konductor_core.models.gate import STATES, GateSpec
 from konductor_core.models.manifests import Manifest
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.coordination import Coordination
@@ -21,6 +23,7 @@ from konductor_core.pods.variables import Variables
 from konductor_core.values.durations import SECOND
 from konductor_core.values.guests import SHARED_WITH
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
+from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.names import COUNT_MAX, NAME_MAX
 from konductor_core.values.references import Typo
 
@@ -137,6 +140,8 @@ class Workload:
     placed: bool = True
     run: str = ""
     run_pattern: str = ""
+    labels: Json = field(default_factory=dict)
+    """Those of its pods."""
 
     @property
     def hosts(self) -> set[str]:
@@ -158,9 +163,12 @@ class Pipeline:
     objects: dict[ObjectRef, Spec | None] = field(default_factory=dict)
     """The objects; None for one with an unknown spec: a command creates it, or it is `unseen`."""
     unseen: set[ObjectRef] = field(default_factory=set)
-    """The objects that pods acquire in namespaces of which the manifests have no object and no workload."""
+    """The objects that pods acquire or arrive at in namespaces of which the manifests have no object or workload."""
     namespaces: dict[str, Part] = field(default_factory=dict)
     """The Namespace documents, by name."""
+    services: dict[ObjectRef, KubeObject] = field(default_factory=dict)
+    operated: set[str] = field(default_factory=set)
+    """The namespaces with custom resources, whose operators may create what no manifest has."""
     parts: dict[ObjectRef, Part] = field(default_factory=dict)
     sources: dict[ObjectRef, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
     """The steps that arrive at or open an object: the numbers of the workload and of the step."""
@@ -191,10 +199,51 @@ class Pipeline:
                 elif step.verb == "define":
                     made.objects.setdefault(step.ref, None)
         seen = {ref.namespace for ref in made.known}
-        acquires = (step for each in made.workloads for step in each.steps if step.verb == "acquire")
-        made.unseen = {ref for step in acquires for ref in step.objects if ref.namespace not in seen}
+        uses = (step for each in made.workloads for step in each.steps if step.verb in {"acquire", "arrive"})
+        made.unseen = {ref for step in uses for ref in step.objects if ref.namespace not in seen}
         made.objects |= dict.fromkeys(made.unseen)
+        made._warn_of_conditions()
         return made
+
+    def behind(self, service: ObjectRef) -> list[int]:
+        """Return the numbers of the workloads whose pods a Service selects; none for anything else."""
+        if service not in self.services:
+            return []
+        return [
+            at
+            for at, workload in enumerate(self.workloads)
+            if workload.ref.namespace == service.namespace and self.services[service].selects(workload.labels)
+        ]
+
+    def why_unjudged(self, ref: ObjectRef) -> str:
+        """Return why the manifests do not tell whether a gate's condition on this object can be met, or nothing."""
+        if ref.kind not in STATES:
+            return "only a cluster has its conditions, and controller.gateKinds must list its kind"
+        if ref in self.services:
+            return "" if self.behind(ref) else "it selects no pod template of these manifests"
+        if ref.kind in {"Service", "StatefulSet", "DaemonSet"} and ref not in self.known:
+            if ref.namespace in self.operated:
+                return "no manifest defines it, but an operator may"
+            if all(other.namespace != ref.namespace for other in self.known):
+                return "these manifests have nothing of its namespace"
+        return ""
+
+    def _lack_of_replicas(self, ref: ObjectRef, minimum: int) -> str:
+        """Return a warning's reason if a minimum takes more pods than the manifests ask for, or nothing."""
+        behind = self.behind(ref)
+        servers = [each for at, each in enumerate(self.workloads) if each.endless and (each.ref == ref or at in behind)]
+        if servers and sum(server.pods for server in servers) < minimum:
+            return f"these manifests do not give it {minimum} pods"
+        return ""
+
+    def _warn_of_conditions(self) -> None:
+        for gate, spec in self.objects.items():
+            if isinstance(spec, GateSpec) and not gate.key:
+                for condition in spec.conditions:
+                    ref = reference_of(condition, gate.namespace)
+                    if why := self.why_unjudged(ref) or self._lack_of_replicas(ref, condition.value or 0):
+                        text = f"cannot judge {ref.relative_to(gate.namespace)}, for which {gate.id} waits: {why}"
+                        self.warn(self.parts[gate], ref.name, [text])
 
     @property
     def known(self) -> set[ObjectRef]:
@@ -249,6 +298,11 @@ class Pipeline:
         ref = ObjectRef(
             str(body.get("kind")), namespace, str(metadata.get("name") or metadata.get("generateName") or "")
         )
+        group = str(body.get("apiVersion", "")).rpartition("/")[0]
+        if (group, ref.kind) == ("", "Service"):
+            self.services[ref] = KubeObject({"spec": {"selector": _mapping(_mapping(body, "spec"), "selector")}})
+        elif "." in group and not group.endswith(".k8s.io"):
+            self.operated.add(namespace)
         for maker, template, copies in _templates(body):
             self.workloads.append(self._workload(ref, part, maker, template, copies))
 
@@ -276,6 +330,7 @@ class Pipeline:
             endless=endless,
             host=wanted.acquire_namespace,
             run=wanted.run,
+            labels=_mapping(_mapping(template, "metadata"), "labels"),
             run_pattern=str(_annotations(template).get(Annotation.RUN, "")),
             deadline_ms=min((each * SECOND for each in deadlines if each), default=None),
             **_numbers(ref.kind, maker, spec, copies),

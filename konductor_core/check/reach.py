@@ -88,6 +88,8 @@ class Reach:
         self._affected: dict[int | ObjectRef, list[int | ObjectRef]] = defaultdict(list)
         for at, workload in enumerate(pipeline.workloads):
             self._numbers[workload.ref].append(at)
+        for service in pipeline.services:
+            self._numbers[service] = pipeline.behind(service)
         self._advance()
 
     def _advance(self) -> None:
@@ -264,7 +266,7 @@ class Reach:
     def meets(self, condition: Condition, namespace: str) -> bool:
         """Return whether the condition of a gate in this namespace can be met."""
         ref = reference_of(condition, namespace)
-        if condition.wanted != STATES[condition.type][0]:
+        if self.pipeline.why_unjudged(ref) or condition.wanted != STATES[condition.type][0]:
             return not self.assumed.certain
         if ref.kind == Kind.BARRIER and condition.value is not None:
             return ref in self.pipeline.objects and self.arrivals(ref) >= condition.value
@@ -272,7 +274,19 @@ class Reach:
             return ref in self.opened
         if ref.kind in set(Kind):
             return ref in self.pipeline.objects and not self.assumed.certain
+        return self._has_pods(condition, ref)
+
+    def _has_pods(self, condition: Condition, ref: ObjectRef) -> bool:
         found = self._numbers.get(ref, ())
+        if ref.kind == "Service":
+            return sum(map(self._endpoints, found)) >= (condition.value or 1)
         if condition.value is not None:
             return any(self.pods(at, self.pipeline.workloads[at].ready - 1) >= condition.value for at in found)
         return any(map(self.is_up, found))
+
+    def _endpoints(self, at: int) -> int:
+        """Return how many pods of a workload can be ready. Those of a Job are so only for a time."""
+        workload = self.pipeline.workloads[at]
+        if workload.endless:
+            return self.pods(at, workload.ready - 1)
+        return 0 if self.assumed.certain else workload.at_once

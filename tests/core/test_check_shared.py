@@ -150,3 +150,8 @@ def test_one_workload_is_checked_with_the_specs_of_the_host(namespace: str) -> N
     assert check_alone(server(namespace, 3)) == check_alone(server(namespace, 2), [connections(4, 2)]) == []
     (text,) = check_alone(server(namespace, 3), [connections(4, 2)])
     assert f"3 pods of deployment/api hold {SHARED} as long as they run, and it has 2 for each namespace" in text
+
+
+def test_an_arrival_in_a_namespace_without_manifests_is_no_cycle() -> None:
+    report = checked(calling("team-a", "koncli -n elsewhere barrier arrive loaded"))
+    assert (report.findings, report.answer) == ((), "unknown")

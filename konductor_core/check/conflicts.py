@@ -1,0 +1,71 @@
+"""Warns of a mutex whose `onConflict` does not suit the workloads that lock it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from konductor_core.check.latches import awaited_objects
+from konductor_core.models import BarrierSpec, MutexSpec
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from konductor_core.check.findings import Search
+    from konductor_core.check.pipeline import Pipeline
+    from konductor_core.check.steps import Step
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["replaced_forever", "skipped_arrivals"]
+
+
+def replaced_forever(search: Search) -> None:
+    """Warn of `Replace` for a workload that replaces its deleted pods, such as a Deployment."""
+    pipeline = search.pipeline
+    for workload in pipeline.workloads:
+        if not workload.endless or workload.ref.kind == "Pod":
+            continue
+        if lock := _first_lock(pipeline, workload.steps, "Replace"):
+            step, mutex = lock
+            text = (
+                f"{workload.ref.id} locks {workload.name_of(mutex)}, whose onConflict is Replace, so the successor of "
+                "each stopped pod is the newest, and stops the next holder: use Queue, or run this work as a Job"
+            )
+            pipeline.warn(workload.part, step.word, [text])
+
+
+def skipped_arrivals(search: Search) -> None:
+    """Warn of `Skip` for work without which a barrier or a wait group cannot open."""
+    pipeline = search.pipeline
+    awaited = awaited_objects(pipeline)
+    for latch, sources in pipeline.sources.items():
+        if latch.kind not in {Kind.BARRIER, Kind.WAITGROUP}:
+            continue
+        skippable, other_pods = [], {}
+        for at, number in sources:
+            workload = pipeline.workloads[at]
+            if lock := _first_lock(pipeline, workload.steps[:number], "Skip"):
+                skippable.append((workload, *lock))
+            else:
+                other_pods[at] = workload.pods
+        spec = pipeline.objects.get(latch)
+        if isinstance(spec, BarrierSpec) and sum(other_pods.values()) >= spec.needed:
+            continue
+        for workload, step, mutex in skippable:
+            if step.until == latch and latch not in awaited:  # the barrier only ends the hold that was skipped
+                continue
+            text = (
+                f"{workload.name_of(latch)} needs {workload.ref.id}, which never arrives if it finds "
+                f"{workload.name_of(mutex)} held, whose onConflict is Skip: use Queue, or do not count this work there"
+            )
+            pipeline.warn(workload.part, step.word, [text])
+
+
+def _first_lock(pipeline: Pipeline, steps: Iterable[Step], on_conflict: str) -> tuple[Step, ObjectRef] | None:
+    """Return the first step that locks a mutex with this `onConflict`, and the mutex."""
+    for step in steps:
+        for ref in step.objects:
+            spec = pipeline.objects.get(ref)
+            if step.verb == "acquire" and isinstance(spec, MutexSpec) and spec.on_conflict == on_conflict:
+                return step, ref
+    return None
