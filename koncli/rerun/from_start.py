@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
 from koncli.rerun.plan import Reset, last_attempt, make_plan
+from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import was_superseded
 from konductor_core.errors import Denied
 from konductor_core.explain.live.sentences import named
@@ -41,7 +42,7 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
     holds = state.holds_of(seeds)
     seeds = [job for job in seeds if not _is_of_earlier_epoch(state, job, holds)]
     losers = [f"job/{job.name}" for job in seeds if was_superseded(job, lambda ref: state.read(ref, ""))]
-    losers += [hold.barrier.id for hold in holds if hold.record.state == "superseded"]
+    losers += [hold.barrier.id for hold in holds if is_superseded(state, hold)]
     if losers and not usual.start:
         return usual
     if losers:

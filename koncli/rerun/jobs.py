@@ -75,6 +75,7 @@ class PipelineJob(KubeJob):
             asked = Coordination.from_annotations(pod["metadata"]["annotations"])
             steps = list(called(pod["spec"], self.namespace))
             self.run, self.arrive_on = asked.run, asked.arrive_on if asked.arrives else "command"
+            self.is_last_try = asked.is_last_try
             self.annotated_waits |= {wait.ref(self.namespace) for wait in asked.waits}
             self.waits |= self.annotated_waits | {step.ref for step in steps if step.verb == "wait"}
             acquired = {each.ref(self.namespace) for each in asked.acquires}

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Status
 
 _SUPERSEDED: Final = "was superseded, as the onConflict of its mutex asks"
+_ROLLBACK: Final = "work that another run has overtaken cannot run again; to roll back to it, create it as a new run"
 
 
 class Namespace(Protocol):
@@ -125,6 +126,8 @@ def make_plan(
     futile, closed = _behind_superseded(namespace, chosen)
     jobs, statuses = _with_victims(namespace, [job for job in chosen if job.name not in futile])
     plan.left = {name: why for name, why in futile.items() if name not in jobs}
+    if futile:
+        plan.warnings.append(_ROLLBACK)
     plan.done = [job.name for job in chosen if job.name in plan.left and not job.exists]
     for job in namespace.jobs.values():
         if job.is_due and job.name not in jobs and (waits := _waits_among(namespace, job, statuses)):
@@ -177,7 +180,7 @@ def _with_victims(
 
 def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> tuple[dict[str, str], set[ObjectRef]]:
     """Return the superseded Jobs and their victims, each with the reason to leave it, and the objects in between."""
-    losers = [job for job in chosen if job.is_due and was_superseded(job, lambda ref: namespace.read(ref, ""))]
+    losers = [job for job in chosen if _is_loser(namespace, job)]
     futile, closed = dict.fromkeys((job.name for job in losers), _SUPERSEDED), set[ObjectRef]()
     for loser in losers:
         jobs, statuses = _with_victims(namespace, [loser])
@@ -185,6 +188,13 @@ def _behind_superseded(namespace: Namespace, chosen: Sequence[PipelineJob]) -> t
         for job in (job for job in jobs.values() if job.is_due):
             futile.setdefault(job.name, f"depends on job/{loser.name}, which was superseded")
     return futile, closed
+
+
+def _is_loser(namespace: Namespace, job: PipelineJob) -> bool:
+    if job.outcome == "Complete":  # it may have exited with 0 when it was stopped
+        targets = _read_all(namespace, job.arrives, job.run).values()
+        return any(row.job == job.name and row.is_superseded for status in targets for row in failures(status))
+    return job.is_due and was_superseded(job, lambda ref: namespace.read(ref, ""))
 
 
 def _is_held_up(namespace: Namespace, job: PipelineJob, closed: Collection[ObjectRef]) -> bool:
@@ -201,8 +211,8 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
     """Return why a Job is not started again, or nothing."""
     if not job.is_due:
         return "is complete" if job.outcome else "has not ended"
-    if job.manager:
-        return f"has failed, and belongs to {job.manager}: run that again"
+    if job.manager or not job.is_last_try:
+        return f"has failed, and belongs to {job.manager or 'a tool that retries it (last-try)'}: run that again"
     if was_superseded(job, lambda ref: namespace.read(ref, "")):
         return _SUPERSEDED
     last = last_attempt(namespace.jobs.values(), job)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from koncli.rerun.holds import Restart, RunHold
 from koncli.rerun.victims import was_superseded
 from konductor_core.errors import Denied
+from konductor_core.models import MutexStatus
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -15,7 +16,10 @@ if TYPE_CHECKING:
 
 
 def is_superseded(namespace: Namespace, hold: RunHold) -> bool:
-    """Tell if `onConflict` has ended the hold, or would end one of its failed Jobs."""
+    """Tell if `onConflict` has ended the hold, or would end it or one of its failed Jobs."""
+    lock = namespace.read(hold.lock, "")
+    if isinstance(lock, MutexStatus) and lock.would_supersede(0, hold.record.holder):
+        return True
     jobs = hold.members(job for job in namespace.jobs.values() if job.is_due)
     has_loser = any(was_superseded(job, lambda ref: namespace.read(ref, "")) for job in jobs)
     return has_loser or hold.record.state == "superseded"

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import Failed, Superseded, WaitTimeout
-from konductor_core.explain.live.graph import would_supersede
 from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
 from konductor_core.values import legacy
@@ -105,14 +104,13 @@ def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None])
 
 
 def _is_overtaken(job: PipelineJob, mutex: Status | None) -> bool:
-    """Tell if a mutex has seen a request of a later second than the Job's. A replaced holder leaves no pod.
-
-    This foresees `newest.supersedes` of Lua. tests/scripts/test_newest_wins.py keeps the two equal.
-    """
+    """Tell if a mutex has seen a request that is newer than a Job or its hold. A replaced holder leaves no pod."""
     if not isinstance(mutex, MutexStatus):
         return False
     moment = scheduled_time(job.metadata, job.cron_job)
-    return not isinstance(moment, str) and would_supersede(mutex, int(moment.timestamp()) * 1000)
+    return not isinstance(moment, str) and mutex.would_supersede(
+        int(moment.timestamp()) * 1000, job.hold.id if job.hold else ""
+    )
 
 
 def _last_failed_pods(pods: Sequence[KubePod]) -> list[KubePod]:

@@ -8,7 +8,7 @@ from koncli.rerun.jobs import PipelineJob
 from koncli.rerun.plan import Start, make_plan
 from koncli.rerun.victims import History
 from konductor_core.errors import Denied
-from konductor_core.models import GateStatus, MutexSpec
+from konductor_core.models import Failure, GateStatus, MutexSpec
 from konductor_core.values.identity import Kind
 from konductor_core.work.schedules import FIRST_CREATED, SCHEDULED
 from tests.cli.rerun.given import (
@@ -184,6 +184,10 @@ FIRST = attempt("m", "Failed", 10)
         ([job("m", "Complete", wait_barrier="b")], "is complete"),
         ([job("m", "")], "has not ended"),
         (
+            [job("m", "Failed", last_try="false")],
+            "has failed, and belongs to a tool that retries it (last-try): run that again",
+        ),
+        (
             [job_of("m", spec_of(), ownerReferences=[{"kind": "JobSet", "name": "s", "controller": True}])],
             "has failed, and belongs to jobset/s: run that again",
         ),
@@ -334,3 +338,9 @@ def test_what_waits_for_a_superseded_job_is_left_alone(chosen):
     plan = namespace.plan(*chosen, objects=[A, B] if chosen[1:] else [])
     assert (started(plan), plan.reopen) == ([], [])
     assert plan.left["load"] == plan.left["report"] == "depends on job/old, which was superseded"
+
+
+def test_a_stopped_job_that_is_complete_reopens_nothing():
+    stopped = replace(A, failures=(Failure(id="old", job="old", reason="stopped", at_ms=1, is_superseded=True),))
+    plan = Namespace(job_of("old", spec_of(arrive_barrier="a"), "Complete"), stopped).plan("old", objects=[stopped])
+    assert (plan.reopen, "superseded" in plan.left["old"], "roll back" in plan.warnings[0]) == ([], True, True)
