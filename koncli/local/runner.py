@@ -197,8 +197,9 @@ class Runner:
         self._origin = time.monotonic()
         self.view.start(lambda: cluster.pods, objects.statuses)
         objects.follow(lambda *change: _call(loop, self.view.object_changed, *change), lambda: _call(loop, gates.wake))
-        conflicts = {getattr(each.spec, "on_conflict", "") for each in objects.statuses.values()}
-        holds = HoldLoop(k, cluster, self.say, replacing="Replace" in conflicts or self.options.settings is not None)
+        specs = [status.spec.to_dict() for status in objects.statuses.values()]
+        may_stop = any(spec.get("onConflict") == "Replace" or spec.get("maxHold") for spec in specs)
+        holds = HoldLoop(k, cluster, self.say, may_stop=may_stop or self.options.settings is not None)
         background = [asyncio.create_task(each) for each in (self._tick(), gates.run(), guests.run(), holds.run())]
         try:
             outcome = await self._until_over(cluster, self._standstill)

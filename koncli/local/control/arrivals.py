@@ -18,6 +18,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.work import jobs
 from konductor_core.work.attempts import Attempt
 from konductor_core.work.roster import Times, roster
+from konductor_core.work.superseded import are_superseded, with_followers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -73,9 +74,14 @@ class LocalArrivals:
             found = roster(self._pods[target].values(), known, Times())
             for pod, own, participant in found.left if keys.kind is Kind.BARRIER else ():
                 await self._k.driver.run(barriers.withdraw(keys, participant, pod.uid if own.on == "gang" else ""))
-            lost = await self._k.driver.run(upkeep.report(keys, found.expected.values(), found.unlisted))
-        if lost and (latch := await self._k.driver.run(upkeep.latch(keys))):
-            cause = next((each.failure.summary for each in found.expected.values() if each.failure), "a Job has failed")
+            expected = await self._k.driver.run(with_followers(target, found.expected.values()))
+            lost = await self._k.driver.run(upkeep.report(keys, expected, found.unlisted))
+        failures = [row.failure for row in expected if row.failure]
+        is_superseded = bool(failures) and await self._k.driver.run(are_superseded(keys.namespace, [target.id]))
+        if is_superseded:
+            self._say(f"{self._prefix(keys.namespace)}{keys.id} does not open, because its work was superseded")
+        elif lost and (latch := await self._k.driver.run(upkeep.latch(keys))):
+            cause = next((failure.summary for failure in failures if failure.needs_action), "a Job has failed")
             what = "has failed" if latch.phase == "Failed" else "cannot open"
             self._say(f"{self._prefix(keys.namespace)}{keys.id} {what}, because {cause}")
 

@@ -44,11 +44,15 @@ def job_body(job: Job) -> dict[str, Any]:
     }
 
 
-def deployment_body(deployment: Replicas) -> dict[str, Any]:
-    """Return a Deployment."""
-    replicas = sum(pod.ended is None and not pod.stopping for pod in deployment.pods)
-    counts = {"replicas": replicas, "updatedReplicas": replicas, "availableReplicas": deployment.available_replicas}
-    return {"spec": {"replicas": deployment.spec.replicas}, "status": counts}
+def replicas_body(workload: Replicas) -> dict[str, Any]:
+    """Return a Deployment, a StatefulSet or a DaemonSet."""
+    wanted, available = workload.spec.replicas, workload.available_replicas
+    pods = sum(pod.ended is None and not pod.stopping for pod in workload.pods)
+    if workload.spec.kind == "DaemonSet":
+        counts = {"desiredNumberScheduled": wanted, "updatedNumberScheduled": pods, "numberAvailable": available}
+        return {"status": counts}
+    counts = {"replicas": pods, "updatedReplicas": pods, "availableReplicas": available, "readyReplicas": available}
+    return {"spec": {"replicas": wanted}, "status": counts}
 
 
 def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:

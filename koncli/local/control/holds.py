@@ -1,4 +1,4 @@
-"""The controller's part in a local run: holds are renewed and ended, and superseded or stuck pods are deleted."""
+"""The controller's part in a local run: holds are renewed and ended, and pods that must stop are deleted."""
 
 from __future__ import annotations
 
@@ -10,11 +10,10 @@ from koncli.local.control.bodies import job_body, pod_body
 from konductor_core.errors import KonductorError
 from konductor_core.flows import holds
 from konductor_core.flows.reading.snapshots import READERS
-from konductor_core.models import MutexStatus, PermitStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.work import decisions, jobs, pods
+from konductor_core.work import decisions, jobs, pods, superseded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -23,20 +22,19 @@ if TYPE_CHECKING:
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
     from konductor_core.flows.holds import TendedHold, Verdict
+    from konductor_core.models import PermitStatus
 
 _INTERVAL_S: Final = 0.25
 
 
 class HoldLoop:
-    """Looks at the holds and the holders of a run. `replacing` tells if any mutex may have `Replace`."""
+    """Looks at the holds and the holders of a run. `may_stop` tells if any object may ask a holder to stop."""
 
-    def __init__(
-        self, k: AsyncKonductor, cluster: LocalCluster, say: Callable[[str], None], *, replacing: bool
-    ) -> None:
+    def __init__(self, k: AsyncKonductor, cluster: LocalCluster, say: Callable[[str], None], *, may_stop: bool) -> None:
         self._k = k
         self._cluster = cluster
         self._say = say
-        self._replacing = replacing
+        self._may_stop = may_stop
         self._known: dict[str, dict[str, TendedHold]] = {}
         self._starts: dict[Pod, decisions.FailedStart] = {}
         self._deleting: dict[Pod, asyncio.Task[None]] = {}
@@ -47,6 +45,7 @@ class HoldLoop:
             await asyncio.sleep(_INTERVAL_S)
             with suppress(KonductorError):  # the pods report that Redis is away
                 await self.tend()
+            with suppress(KonductorError):
                 await self._judge_holders()
 
     async def tend(self, *, is_over: bool = False) -> None:
@@ -67,28 +66,28 @@ class HoldLoop:
         """Tell if a hold is one of this run. An external Redis may have others."""
         if end.uid:
             return any(job.spec.uid.startswith(end.uid) for job in self._cluster.jobs)
-        return any(pod.spec.coordination.hold_holder("", "") == end.ref.id for pod in asking)
+        return any(pod.spec.coordination.hold_until == end.ref.id for pod in asking)
 
     async def _judge(self, hold: TendedHold, end: HoldEnd) -> Verdict:
         if not end.uid:
-            return await self._k.driver.run(holds.judge_barrier(hold, end.ref))
+            return await self._k.driver.run(superseded.judge_hold(hold, end.ref))
         running = (jobs.Job.of(job_body(job)) for job in self._cluster.jobs if job.ended is None)
         return "keep" if any(decisions.keeps_hold(job, end) for job in running) else "JobEnded"
 
     async def _judge_holders(self) -> None:
-        """Delete the pods that are superseded, and those that keep permits from others and cannot start."""
+        """Delete the pods that are asked to stop, and those that keep permits from others and cannot start."""
         statuses: dict[ObjectRef, PermitStatus] = {}
         for pod in [pod for pod in self._cluster.pods if pod.spec.coordination.acquires and not pod.stopping]:
             seen, now = pods.Pod.of(pod_body(pod)), asyncio.get_running_loop().time()
             for ref in set(seen.acquires) - statuses.keys():
-                if seen.containers.stuck or (self._replacing and ref.kind is Kind.MUTEX):
+                if seen.containers.stuck or self._may_stop:
                     keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
                     with suppress(KonductorError):  # the object or its key does not exist yet
                         statuses[ref] = await self._k.driver.run(READERS[keys.kind](keys))
             held = decisions.held_by(seen, statuses.values())
-            for mutex in (status for status in held if isinstance(status, MutexStatus)):
-                stop = decisions.stop_if_superseded(seen, mutex, mutex.spec.on_conflict)
-                self._evict(pod, stop, f"is superseded at {mutex.ref.id} by {mutex.holders[0].superseded_by}")
+            for status in held:
+                if stop := decisions.stop_if_asked(seen, status, status.spec.to_dict()):
+                    self._evict(pod, stop, stop.cause)
             # During each attempt to start, a local container counts as running. That must not restart the timeout.
             if seen.containers.stuck and (start := decisions.follow_start(self._starts.get(pod), seen, now)):
                 self._starts[pod], stop = decisions.stop_if_stuck(start, held, now)

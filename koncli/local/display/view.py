@@ -93,7 +93,7 @@ def seconds(value: float) -> str:
 def _outcome(pod: Pod) -> str:
     """Return `ok`, `stopped`, or for a failed pod the reason or the exit code of the container that failed it."""
     if pod.phase == SUCCEEDED:
-        return "ok"
+        return "stopped" if pod.stop_mark else "ok"
     if pod.deleted:
         return "stopped"
     run = pod.failure()
