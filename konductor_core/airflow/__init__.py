@@ -1,0 +1,5 @@
+"""Konductor's provider for Apache Airflow. This module imports no Airflow, which loads it while it starts."""
+
+from konductor_core.airflow.pods import pod_annotations
+
+__all__ = ["pod_annotations"]

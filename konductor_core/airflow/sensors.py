@@ -1,0 +1,88 @@
+"""The sensor for objects that open."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Final
+
+from airflow.sdk import BaseSensorOperator, timezone
+from airflow.sdk.exceptions import AirflowFailException, AirflowSensorTimeout, AirflowSkipException
+
+from konductor_core.airflow import templates
+from konductor_core.airflow.hooks import KonductorHook
+from konductor_core.airflow.triggers import KonductorTrigger, event_of, latch_of
+from konductor_core.errors import KonductorError, Unavailable, WaitTimeout
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+__all__ = ["KonductorSensor"]
+
+_GRACE: Final = timedelta(minutes=1)
+"""Airflow's timeout is this long after the trigger's, which knows the cause. It ends waits that no triggerer runs."""
+
+
+class KonductorSensor(BaseSensorOperator):
+    """Waits until a barrier, gate, wait group or once is open. `target` is like `barrier/NAME` or `gate/NAME/KEY`.
+
+    `run` is the key of a keyed object. The sensor waits in the triggerer, or pokes with `deferrable=False`. If the
+    object fails or the `timeout` passes, the task fails without retries.
+    """
+
+    template_fields = ("target", "run", "konductor_conn_id")
+
+    def __init__(
+        self,
+        *,
+        target: str,
+        run: str | None = templates.RUN,
+        konductor_conn_id: str = KonductorHook.default_conn_name,
+        deferrable: bool = True,
+        **kwargs: Any,
+    ) -> None:
+        super().__init__(**kwargs)
+        self.target = target
+        self.run = run
+        self.konductor_conn_id = konductor_conn_id
+        self.deferrable = deferrable
+
+    def execute(self, context: Context) -> None:
+        """Hand the wait to the triggerer, or poke."""
+        self.log.info("waiting for %s in run %s", self.target, self.run)
+        if not self.deferrable:
+            super().execute(context)
+            return
+        deadline = timezone.utcnow().timestamp() + self.timeout
+        waiter = self.render_template(templates.TASK, context)
+        self.defer(
+            trigger=KonductorTrigger(self.target, self.run, waiter, deadline, self.konductor_conn_id),
+            method_name="execute_complete",
+            timeout=timedelta(seconds=self.timeout) + _GRACE,
+        )
+
+    def poke(self, context: Context) -> bool:
+        """Tell if the object is open, and log what is missing."""
+        try:
+            with KonductorHook(self.konductor_conn_id, run=self.run).get_conn() as client:
+                latch_of(client, self.target).wait(0)
+        except KonductorError as error:
+            if isinstance(error, WaitTimeout) or (isinstance(error, Unavailable) and error.passing):
+                self.log.info("%s", error)
+            else:
+                self.execute_complete(context, event_of(error))
+            return False
+        return True
+
+    def execute_complete(self, context: Context, event: dict[str, str]) -> None:
+        """End the task as the wait has ended."""
+        status, message = event["status"], event["message"]
+        self.log.info("%s", message)  # with `soft_fail`, Airflow drops the exception's text
+        if status == "open":
+            return
+        if status == "timeout":
+            raise AirflowSensorTimeout(message)
+        if status == "failed":
+            raise AirflowFailException(message)
+        if self.never_fail:
+            raise AirflowSkipException(message)
+        raise KonductorError(message)  # no AirflowException, or `soft_fail` would hide a wrong password

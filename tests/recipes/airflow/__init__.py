@@ -1,0 +1,1 @@
+"""The Airflow recipe and provider, with the real Airflow of `make tool-airflow`."""
