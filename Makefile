@@ -10,7 +10,7 @@ RUNS ?= 1
 # The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
 SEEDS ?= 1
 WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
-.PHONY: help demo test test-all test-extended test-images test-cluster scenarios coverage mutants test-fast test-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster test-recipes scenarios coverage mutants test-fast test-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -34,6 +34,8 @@ WITH :=
 MORE :=
 AT_ONCE :=
 SCENARIOS = --seed='$(SEED)' --only='$(ONLY)' --with='$(WITH)' $(MORE:%=--more=%) $(AT_ONCE:%=--at-once=%)
+# The tools from PyPI that `make test-recipes` installs. It skips the trials of a tool that is not installed.
+TOOLS := $(basename $(notdir $(wildcard tests/recipes/requirements/*.txt)))
 ON_CLUSTER = $(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --context='$(E2E_CONTEXT)' --load='$(E2E_LOAD)'
 # What `make images` builds with, and the registry in the images' names.
 DOCKER ?= docker
@@ -70,6 +72,9 @@ test-images: $(VENV)/.all tools ## build packages, chart and images, and run the
 
 test-cluster: $(VENV)/.all tools ## build the images and run tests/e2e on a throwaway cluster; PYTEST_ARGS='-m core' for the core
 	$(ON_CLUSTER) -- $(PYTEST_ARGS)
+
+test-recipes: $(VENV)/.all tools $(TOOLS:%=tool-%) ## run docs/recipes with Helm, Airflow, Dagster and Celery on a throwaway cluster
+	$(ON_CLUSTER) -- -o testpaths=tests/recipes $(PYTEST_ARGS)
 
 scenarios: $(VENV)/.all tools ## try the features of pods together on a throwaway cluster, in all pairs; SEED=2 for others
 	@$(BIN)/python -m tests.e2e.scenarios --list $(SCENARIOS)
@@ -192,9 +197,9 @@ INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-
 EDITABLE = editable() { \
     settings=$$($(BIN)/python -m pip config list); \
     ! echo "$$settings" | grep -Eq '\.(index-url|no-index|proxy)=' && $(INSTALL) uv 2>/dev/null && \
-    UV_NATIVE_TLS=1 $(BIN)/uv pip install --quiet --python $(BIN)/python --editable "$$1" 2>/dev/null \
+    UV_NATIVE_TLS=1 $(BIN)/uv pip install --quiet --python $(BIN)/python --editable "$$@" 2>/dev/null \
       $$(echo "$$settings" | sed -n "s/.*\.constraint='\(.*\)'/--constraint \1/p") \
-    || $(INSTALL) --editable "$$1"; \
+    || $(INSTALL) --editable "$$@"; \
   }; editable
 $(VENV)/.all: pyproject.toml $(VENV)/.made
 	@echo "installing koncli[all] into $(VENV)"
@@ -207,6 +212,15 @@ $(VENV)/.test: pyproject.toml $(VENV)/.made
 	@$(EDITABLE) '.[controller,webhook,local,ui,test]'
 	@$(BIN)/python -m pytest --tier quick --collect-only tests/controller tests/webhook >/dev/null & \
 	  $(BIN)/python -m pytest --tier quick --collect-only --ignore tests/controller --ignore tests/webhook >/dev/null; wait
+	@touch $@
+
+# Each tool of the recipes has an environment of its own, because their dependencies conflict.
+tool-%: tests/recipes/requirements/%.txt
+	@$(MAKE) --silent VENV=.venv-$* REQUIREMENTS=$< .venv-$*/.tool
+
+$(VENV)/.tool: pyproject.toml $(REQUIREMENTS) $(VENV)/.made
+	@echo "installing $(REQUIREMENTS) into $(VENV)"
+	@$(EDITABLE) . --requirement $(REQUIREMENTS)
 	@touch $@
 
 $(VENV)/.mutants: $(VENV)/.all

@@ -53,7 +53,7 @@ if os.environ.get("HYPOTHESIS_PROFILE") != "deep":
     engine.MAX_SHRINKING_SECONDS = 20
 
 
-collect_ignore = ["e2e", "faults", "images"]
+collect_ignore = ["e2e", "faults", "images", "recipes"]
 """Suites that run only when they are named, as their own targets of the Makefile do."""
 
 

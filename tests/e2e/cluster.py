@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import secrets
 import subprocess
 import tomllib
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
+import pytest
 import yaml
 
 from konductor_webhook.injection.containers import SLIM_IMAGE
@@ -16,9 +19,21 @@ from tests.support import needs
 from tests.support.servers import until
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
-__all__ = ["IMAGE", "SYSTEM", "Namespace", "environment", "install", "kubectl", "lose_everything", "pod"]
+__all__ = [
+    "IMAGE",
+    "SYSTEM",
+    "Namespace",
+    "allow_time",
+    "environment",
+    "install",
+    "kubectl",
+    "lose_everything",
+    "new_namespace",
+    "pod",
+    "use_cluster",
+]
 
 Document = dict[str, Any]
 
@@ -27,6 +42,8 @@ VERSION: Final = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf
 IMAGE: Final = os.environ.get("KONDUCTOR_E2E_IMAGE", f"{SLIM_IMAGE.rpartition('/')[0]}/koncli:{VERSION}")
 """The image of the tests' own pods, with a shell and koncli."""
 PATIENCE: Final = 60.0
+TIMEOUT: Final = 600
+"""Seconds for one test."""
 
 
 def kubectl(*arguments: str, given: str = "", check: bool = True) -> str:
@@ -44,6 +61,23 @@ def install() -> None:
     if not kubectl("-n", SYSTEM, "get", "deployment/konductor-controller", "--ignore-not-found", "-o", "name"):
         kubectl("apply", "-k", str(BASE))
         kubectl("-n", SYSTEM, "rollout", "status", "deployment", "--timeout=180s")
+
+
+def use_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Point a test's programs at the cluster of KONDUCTOR_E2E_KUBECONFIG, or skip the test if there is none."""
+    if not (kubeconfig := os.environ.get("KONDUCTOR_E2E_KUBECONFIG")):
+        needs.skip("a cluster", "make test-cluster")
+    monkeypatch.setenv("KUBECONFIG", kubeconfig)
+    for name in ("KONDUCTOR_REDIS_URL", "KONDUCTOR_CONTEXT"):
+        monkeypatch.delenv(name, raising=False)
+    install()
+
+
+def allow_time(items: Iterable[pytest.Item]) -> None:
+    """Allow for what a cluster takes to schedule, roll out and delete, where a test has no timeout of its own."""
+    for item in items:
+        if item.get_closest_marker("timeout") is None:
+            item.add_marker(pytest.mark.timeout(TIMEOUT))
 
 
 class Namespace:
@@ -105,6 +139,17 @@ class Namespace:
 
     def _phase(self, name: str) -> str:
         return self("get", f"pod/{name}", "-o", "jsonpath={.status.phase}")
+
+
+@contextmanager
+def new_namespace() -> Iterator[Namespace]:
+    """Create an empty, labelled namespace for a fixture, and delete it afterwards."""
+    made = Namespace(f"konductor-e2e-{secrets.token_hex(3)}")
+    kubectl("create", "namespace", made.name)
+    kubectl("label", "namespace", made.name, "konductor.io/enabled=true")
+    yield made
+    print(made("get", "konductor,jobs,pods,events", check=False))  # noqa: T201 - pytest shows it after a failure
+    kubectl("delete", "namespace", made.name, "--wait=false", "--ignore-not-found")
 
 
 def environment() -> list[Document]:

@@ -8,45 +8,27 @@ namespace    an empty, labelled namespace of the test's own
 
 from __future__ import annotations
 
-import os
-import secrets
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.e2e.cluster import Namespace, install, kubectl
-from tests.support import needs
+from tests.e2e.cluster import Namespace, allow_time, new_namespace, use_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-TIMEOUT: Final = 600
-"""Seconds for one test."""
-
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Allow for what a cluster takes to schedule, roll out and delete, where a test has no timeout of its own."""
-    for item in items:
-        if item.path.parent == Path(__file__).parent and item.get_closest_marker("timeout") is None:
-            item.add_marker(pytest.mark.timeout(TIMEOUT))
+    allow_time(item for item in items if item.path.parent == Path(__file__).parent)
 
 
 @pytest.fixture(autouse=True)
 def _installed(monkeypatch: pytest.MonkeyPatch) -> None:
-    if not (kubeconfig := os.environ.get("KONDUCTOR_E2E_KUBECONFIG")):
-        needs.skip("a cluster", "make test-cluster")
-    monkeypatch.setenv("KUBECONFIG", kubeconfig)
-    for name in ("KONDUCTOR_REDIS_URL", "KONDUCTOR_CONTEXT"):
-        monkeypatch.delenv(name, raising=False)
-    install()
+    use_cluster(monkeypatch)
 
 
 @pytest.fixture
 def namespace() -> Iterator[Namespace]:
-    made = Namespace(f"konductor-e2e-{secrets.token_hex(3)}")
-    kubectl("create", "namespace", made.name)
-    kubectl("label", "namespace", made.name, "konductor.io/enabled=true")
-    yield made
-    print(made("get", "konductor,jobs,pods,events", check=False))  # noqa: T201 - pytest shows it after a failure
-    kubectl("delete", "namespace", made.name, "--wait=false", "--ignore-not-found")
+    with new_namespace() as made:
+        yield made

@@ -26,9 +26,10 @@ SMALLEST: Final = "konductor-slim"
 IMAGES: Final = (SMALLEST, "koncli", "konductor")
 IMPORT_ALL: Final = """\
 import importlib, pkgutil
+of_other_extras = ("koncli.local", "koncli.screen", "koncli.ui", "konductor_core.airflow")
 for name in ("konductor_core", "konductor_webhook", "koncli", "konductor_sidecar"):
     for module in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
-        if not module.name.startswith(("koncli.local", "koncli.screen", "koncli.ui")):  # other extras
+        if not module.name.startswith(of_other_extras):
             importlib.import_module(module.name)
 """
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
@@ -26,8 +27,8 @@ RECIPES = [page for page in PAGES if page.startswith("docs/recipes/") and page n
 
 
 def documents(page: str) -> list[Manifest]:
-    """Return the manifests of a page."""
-    texts = [block.text for block in blocks(page) if block.language == "yaml"]
+    """Return the manifests of a page, with a word in place of each expression of Helm or Argo."""
+    texts = [re.sub(r"\{\{.*?\}\}", "x", block.text) for block in blocks(page) if block.language == "yaml"]
     return [document for text in texts for document in yaml.safe_load_all(text)]
 
 
@@ -60,7 +61,7 @@ def test_the_pod_of_the_airflow_task_runs_and_its_start_may_take_as_long_as_its_
     operators = ModuleType("airflow.providers.cncf.kubernetes.operators.pod")
     operators.KubernetesPodOperator = lambda **arguments: tasks.append(arguments)  # type: ignore[attr-defined]
     monkeypatch.setitem(sys.modules, operators.__name__, operators)
-    (source,) = [block.text for block in blocks(AIRFLOW) if block.language == "py"]
+    source = next(block.text for block in blocks(AIRFLOW) if block.language == "py")
     exec(source, {})
     (task,) = tasks
 
@@ -68,7 +69,7 @@ def test_the_pod_of_the_airflow_task_runs_and_its_start_may_take_as_long_as_its_
     waits = annotations["konductor.io/wait-barrier"].partition(":")[2], annotations["konductor.io/acquire-timeout"]
     assert task["startup_timeout_seconds"] * SECOND > sum(to_ms(wait, what="timeout") for wait in waits)
     load = bare_pod("load", "echo loaded")
-    load["metadata"]["annotations"] = annotations
+    load["metadata"]["annotations"] = annotations | {"konductor.io/run": "2026-12-01"}
     load["metadata"]["labels"] = {"dag_id": "sales", "task_id": task["task_id"]}
     done = local.run(
         konductor("Barrier", "extract-complete", expected=1),

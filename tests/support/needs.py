@@ -16,7 +16,7 @@ from tools.binaries import MissingProgramError, find
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-__all__ = ["NAMESPACES", "in_ci", "program", "programs_of", "skip", "summary"]
+__all__ = ["NAMESPACES", "in_ci", "missing", "program", "programs_of", "skip", "summary"]
 
 _PACKAGES: Final = {
     "actionlint": "python -m tools.binaries actionlint",
@@ -56,12 +56,16 @@ def program(name: str) -> str:
     try:
         return find(name)
     except MissingProgramError:
-        remedy = _PACKAGES.get(name, f"apt-get install {name}")
-        if in_ci():
-            import pytest  # the benchmarks use this module without it
+        missing(name, _PACKAGES.get(name, f"apt-get install {name}"))
 
-            pytest.fail(f"needs {name} ({remedy})", pytrace=False)
-        skip(name, remedy)
+
+def missing(name: str, remedy: str) -> NoReturn:
+    """End a test that lacks a program: skipped at home, and failed in CI."""
+    if in_ci():
+        import pytest  # the benchmarks use this module without it
+
+        pytest.fail(f"needs {name} ({remedy})", pytrace=False)
+    skip(name, remedy)
 
 
 def programs_of(script: str) -> None:

@@ -53,6 +53,8 @@ nav:
           - docs/recipes/argo-cd.md
           - docs/recipes/argo-workflows.md
           - docs/recipes/airflow.md
+          - docs/recipes/dagster.md
+          - docs/recipes/celery.md
           - docs/recipes/kueue-jobset.md
           - docs/recipes/spark.md
   - Reference:
@@ -64,6 +66,7 @@ nav:
       - docs/local-api.md
       - Chart values: docs/reference/chart-values.md
       - Variables: docs/reference/variables.md
+      - Metrics: docs/reference/metrics.md
       - docs/images.md
   - Operations:
       - docs/operations.md
