@@ -35,7 +35,8 @@ def choose(seed: int, only: str, fixed: str, more: int | None) -> list[Scenario]
         return [_named(text.strip()) for text in only.split(";") if text.strip()]
     if fixed:
         return at_random(seed, 12 if more is None else more, parse(fixed))
-    return all_pairs(seed) + at_random(seed, more or 0, {}) + examples
+    # The examples do not depend on the seed.
+    return all_pairs(seed) + at_random(seed, more or 0, {}) + (examples if seed == 1 else [])
 
 
 def _named(text: str) -> Scenario:

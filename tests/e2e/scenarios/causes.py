@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from tests.e2e.scenarios import pods
 from tests.e2e.scenarios.steps import RUN
-from tests.e2e.scenarios.timeline import Ended, Revoked, Superseded
+from tests.e2e.scenarios.timeline import Ended, Rest, Revoked, Superseded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -78,7 +78,7 @@ def is_outdated(stage: Stage) -> bool:
 
 def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
     scenario, living = stage.scenario, stage.living_pods()
-    if lock.get("pauses"):
+    if lock.get("pauses") or lock.get("pausedSlots"):
         yield Planted("pause", "maintenance", ("paused",))
     if stage.apps.hanging:
         yield Planted("hang", scenario.chosen.name, ("held", "running", "unknown"))
@@ -94,6 +94,22 @@ def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
             yield from _of_step(stage, submission)
     if lacks_room(stage):
         yield Planted("room", "(?i)deadlock|schedul|quota")
+
+
+def beside_losers(stage: Stage) -> Iterator[Planted]:
+    """Yield the real failures of a run whose hold or other step is superseded. They may still need action."""
+    scenario = stage.scenario
+    losers, over = set(), set()
+    for fact in stage.timeline.facts:
+        if isinstance(fact, Rest):
+            over = fact.over
+        elif isinstance(fact, Superseded) and fact.submission not in over:  # else only its idle hold has lost
+            losers.add(fact.submission)
+    if scenario["event"] == "barrier-failed":
+        yield Planted("barrier", "too late")
+    for end in stage.timeline.of(Ended):
+        if end.attempt.submission not in losers and (end.code != 0 or end.attempt in stage.apps.signalled):
+            yield Planted("failure", rf"^(?![^;]*[sS]uperseded).*{end.attempt.step.name}", (*_FAILED, "retry"))
 
 
 def _of_step(stage: Stage, submission: Submission) -> Iterator[Planted]:

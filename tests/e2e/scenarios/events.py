@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import asyncio
+from typing import TYPE_CHECKING, Final
 
 from tests.e2e.generated_jobs import jobs
 from tests.e2e.scenarios import pods
 from tests.e2e.scenarios.rest import settle
 from tests.e2e.scenarios.steps import RUN
-from tests.e2e.scenarios.timeline import Finding, Interference, Reset, Revoked, SpecChanged, Suspended
+from tests.e2e.scenarios.timeline import Finding, Interference, Overdue, Reset, Revoked, SpecChanged, Suspended
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document
     from tests.e2e.scenarios.stage import Stage
     from tests.e2e.scenarios.timeline import Submission
+
+MAX_HOLD: Final = 20
+"""Seconds. The limit is raised again before the next holder reaches it."""
 
 
 class NoTargetError(Exception):
@@ -105,12 +109,43 @@ async def replace_lock(stage: Stage) -> None:
     stage.record("user has deleted the lock, and applied it again")
 
 
-async def revoke_lease(stage: Stage) -> None:
-    """End a lease behind its holder's back, as an expiry does."""
+async def _lease_of_target(stage: Stage) -> tuple[str, Document]:
     name = pods.name(_target(stage)[1])
     lease = next((lease for lease in (await stage.locks())[0]["holders"] if name in pods.named_in([lease])), None)
     if lease is None:
         raise NoTargetError
+    return name, lease
+
+
+async def pause_slot(stage: Stage) -> None:
+    """Pause the slot that the step uses, until `koncli explain` advises to resume it."""
+    slot = (await _lease_of_target(stage))[1]["slots"][0]
+    assert await stage.koncli("pause", stage.scenario.lock, "--slot", slot, "--reason", "maintenance") == 0
+
+
+async def exceed_max_hold(stage: Stage) -> None:
+    """Let the step, and nothing after it, hold the lock for longer than its `maxHold`."""
+
+    async def limit(max_hold: str) -> None:
+        spec = {"spec": {"maxHold": max_hold}}
+        await stage.host_api.request("PATCH", stage.scenario.traits.lock_kind, "staging", spec)
+
+    name, lease = await _lease_of_target(stage)
+    overdue = pods.named_in([lease])
+    hung = {attempt for attempt in stage.apps.working if attempt.pod in overdue}
+    if not hung:
+        raise NoTargetError
+    await asyncio.sleep(MAX_HOLD)
+    stage.record(Overdue(overdue))
+    await limit(f"{MAX_HOLD}s")
+    if not await stage.until(lambda: hung <= stage.apps.signalled):
+        stage.record(Finding(1, "not-stopped", f"maxHold has not stopped {name}"))
+    await limit("2h")
+
+
+async def revoke_lease(stage: Stage) -> None:
+    """End a lease behind its holder's back, as an expiry does."""
+    name, lease = await _lease_of_target(stage)
     revoked = pods.named_in([lease])
     losers = {attempt for attempt in stage.apps.working if attempt.pod in revoked}
     stage.record(Revoked(revoked))

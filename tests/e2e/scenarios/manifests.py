@@ -83,6 +83,8 @@ class Manifests:
         pod["metadata"] |= {"name": f"{task}-try{number}", "namespace": self.namespace}
         pod["metadata"]["labels"]["task"] = task
         pod["metadata"]["annotations"]["konductor.io/arrival-id"] = step.name
+        if self.scenario["last-try"] == "said":
+            pod["metadata"]["annotations"]["konductor.io/last-try"] = str(number > self.scenario.retries(step))
         return pod
 
     def _template(self, step: Step) -> Document:

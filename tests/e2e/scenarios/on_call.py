@@ -43,10 +43,12 @@ class OnCall:
             for latch in (step.arrives_at, step.waits_for)
         }
         for cause in (await stage.ask(stage.namespace, "explain"))["causes"]:
-            is_over = cause["type"] in {"failed", "stopped"} and all(victim["failed"] for victim in cause["blocks"])
+            is_over = cause["type"] in {"failed", "stopped", "superseded"} and all(
+                victim["failed"] for victim in cause["blocks"]
+            )
             if cause["object"] not in latches or not is_over:
                 relevant.append(cause)
-            elif cause["needsAction"]:
+            elif cause["needsAction"] and not any(plant.is_named_by(cause) for plant in causes.beside_losers(stage)):
                 finding = Finding(6, "superseded-needs-action", cause["text"])
                 if finding not in stage.timeline.facts:
                     stage.timeline.add(finding)
@@ -85,6 +87,17 @@ class OnCall:
             return None
         if named and _repairs(explained):
             return await self._repair(explained, named, lacks_room=planted[-1].kind == "room")
+        # Guarantee "Older work never displaces newer": failed work that a newer run has outdated cannot be repaired.
+        if (
+            named
+            and causes.is_outdated(stage)
+            and "a newer run has taken over" in _shown(explained)
+            and not stage.is_given_up
+        ):
+            stage.record(_shown(explained) + "\nuser gives the run up")
+            stage.is_given_up = True
+            stage.apps.fix()
+            return None
         is_app_stuck = any(plant.kind in {"hang", "image"} for plant in planted)
         if is_app_stuck and (named or not causes.has_traceable_wait(stage)):
             stage.record(_shown(explained) + "\nuser finds the app, and lets it go on")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from tests.e2e.scenarios.manifests import JOB_UID
@@ -34,6 +35,21 @@ def is_unschedulable(pod: Document) -> bool:
 def is_waiting(pod: Document) -> bool:
     """Tell whether Konductor holds the pod back, by a scheduling gate or an init container."""
     return bool(pod["spec"].get("schedulingGates")) or "running" in _status(pod, "konductor-acquire").get("state", {})
+
+
+def was_deleted_at_keeper_start(pod: Document) -> bool:
+    """Tell whether the keeper runs, and had at most just started at the pod's deletion. Times are in seconds."""
+    metadata, keeper = pod["metadata"], _status(pod, "konductor-keeper").get("state", {}).get("running")
+    if not keeper or "deletionTimestamp" not in metadata or is_granted(pod):
+        return False
+    grace = timedelta(seconds=metadata["deletionGracePeriodSeconds"])
+    deleted_at = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
+    return datetime.fromisoformat(keeper["startedAt"]) >= deleted_at - timedelta(seconds=2)
+
+
+def states(pod: Document) -> Document:
+    statuses = pod["status"].get("initContainerStatuses", []) + pod["status"].get("containerStatuses", [])
+    return {"deletion": pod["metadata"].get("deletionTimestamp")} | {each["name"]: each["state"] for each in statuses}
 
 
 def is_granted(pod: Document) -> bool:

@@ -80,11 +80,17 @@ async def bring_back(stage: Stage, lock: Document) -> None:
 
 async def _run(stage: Stage, command: str) -> CompletedProcess:
     """Run a command. Where only the pipeline orders the steps, rerun cannot, and the user follows its hint."""
-    done, scenario = await stage.execute(command), stage.scenario
+    scenario = stage.scenario
+    for part in command.split(" && "):
+        if (done := await stage.execute(part)).returncode:
+            break
     hint = re.search(r"delete the Job, run (koncli rerun \S+ --from-start)", done.stderr)
     if hint and (scenario["created"], scenario["behind"]) == ("in-turn", "nothing"):
         await stage.work.delete(stage.current.pop(scenario.test))
-        return await stage.execute(f"{hint[1]} -n {stage.namespace}")
+        done = await stage.execute(f"{hint[1]} -n {stage.namespace}")
+        # The hint says to apply the deleted Job in its turn. Until then, rerun may report it as missing.
+        if done.returncode == 2 and f"not repaired yet: job/{scenario.test.name} has failed and was" in done.stderr:
+            done.returncode = 0
     return done
 
 
@@ -114,7 +120,12 @@ async def execute(stage: Stage, repair: Document) -> Finding | None:
     stage.record(Interference(f"follows the advice: {repair['text']}"))
     if command := repair.get("command"):
         done = await _run(stage, command)
-        if done.returncode or "nothing to do" in done.stderr:
+        # Rerun does its part, and exits with 2 while a deleted Job is missing. The advice must go on with that Job.
+        missing = re.search(r"not repaired yet: (job/\S+) has failed and was deleted", done.stderr)
+        is_half_done = (
+            done.returncode == 2 and missing and f"then apply the manifest of {missing[1]} " in repair["text"]
+        )
+        if (done.returncode and not is_half_done) or "nothing to do" in done.stderr:
             said = " ".join(f"{done.stdout} {done.stderr}".split())
             return Finding(5, "repair-refused", f"`{command}` exits with {done.returncode}: {said}")
         if until := re.search(r"when the hold (\S+) has ended", repair["text"]):

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 QUIET: Final = 1.1
 """Seconds without a change. Kubernetes dates Jobs by the second, so this also gives each Job an age of its own."""
 BUSY_MOST: Final = 10
+USUAL_GRACE: Final = 30
+"""Seconds of Kubernetes' default grace period. The pods here have a longer one, so that their apps can linger."""
 
 
 class Motion(NamedTuple):
@@ -49,7 +51,7 @@ class Pace:
 
 def _is_busy(stage: Stage) -> bool:
     quiet = time.monotonic() - stage.changed_at
-    return quiet < QUIET or (quiet < 20 and stage.has_moving_pods)
+    return quiet < QUIET or stage.has_moving_pods  # however long: pods are slowest when the node is overloaded
 
 
 async def settle(stage: Stage) -> None:
@@ -75,13 +77,22 @@ async def settle(stage: Stage) -> None:
                     break
         stage.has_moving_pods = any(motion.needs_cpu for motion in motions)
         await _hurry(stage)
+        if quiet > USUAL_GRACE:
+            await _end_grace(stage)
         await asyncio.sleep(pause)
     stage.has_moving_pods = False
-    for motion in motions:
-        stage.timeline.add(f"for {quiet:.0f} s, {motion.text}")
+    await _note_stuck(stage, motions, quiet)
     rest = _snapshot(stage, locks[0])
     if rest != stage.timeline.facts[-1]:
         stage.timeline.add(rest)
+
+
+async def _note_stuck(stage: Stage, motions: list[Motion], quiet: float) -> None:
+    for motion in motions:
+        stage.timeline.add(f"for {quiet:.0f} s, {motion.text}")
+    for name in map(pods.name, stage.living_pods()):
+        if any(name in motion.text for motion in motions):
+            await stage.note_logs(name)
 
 
 def _of_kubernetes(stage: Stage) -> Iterator[Motion]:
@@ -92,7 +103,7 @@ def _of_kubernetes(stage: Stage) -> Iterator[Motion]:
         yield Motion(f"the app of {attempt.pod} has not exited")
     for pod in stage.living_pods():
         if not _stands_still(stage, pod):
-            yield Motion(f"{pods.name(pod)} has not finished starting or stopping")
+            yield Motion(f"{pods.name(pod)} has not finished starting or stopping: {pods.states(pod)}")
 
 
 def _stands_still(stage: Stage, pod: Document) -> bool:
@@ -119,7 +130,7 @@ def _of_konductor(stage: Stage, locks: list[Document], replacements: set[str]) -
         name, latch = pods.name(pod), stage.step_of(pod).waits_for
         is_behind_latch = latch and stage.phases().get(latch, "Waiting") == "Waiting"
         if pods.is_waiting(pod) and not is_behind_latch and name not in queued | replacements:
-            yield Motion(f"{name} has neither queued nor started", 45)
+            yield Motion(f"{name} has neither queued nor started: {pods.states(pod)}", 45)
         if name in holding and queued and (pods.lacks_image(pod) or pods.is_unschedulable(pod)):
             yield Motion(f"{name} has kept permits that it cannot use", 20, needs_cpu=False)
         if name in holding and jobs.is_active(pod) and any(lease.get("supersededBy") for lease in locks[0]["holders"]):
@@ -142,6 +153,13 @@ async def _supply_image(stage: Stage) -> None:
         if stage.apps.is_fixed and pod["spec"]["containers"][0]["image"] == MISSING_IMAGE:
             patch = {"spec": {"containers": [{"name": "main", "image": IMAGE}]}}
             await stage.api.request("PATCH", "Pod", pods.name(pod), patch)
+
+
+async def _end_grace(stage: Stage) -> None:
+    """Stand in for the kubelet's SIGKILL. See "Limitations": a keeper misses a SIGTERM during Python's start."""
+    for pod in filter(pods.was_deleted_at_keeper_start, stage.living_pods()):
+        stage.record(f"the grace period of {pods.name(pod)} ends: {pods.states(pod)}")
+        await stage.api.request("DELETE", "Pod", pods.name(pod), {"gracePeriodSeconds": 0})
 
 
 async def _hurry(stage: Stage) -> None:

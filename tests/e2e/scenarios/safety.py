@@ -14,6 +14,7 @@ from tests.e2e.scenarios.timeline import (
     Ended,
     Finding,
     Interference,
+    Overdue,
     Reset,
     Rest,
     Revoked,
@@ -60,6 +61,7 @@ class State:
         self.spec = scenario.traits.lock_spec
         self.working: list[Attempt] = []
         self.revoked: set[str] = set()
+        self.overdue: set[str] = set()
         self.opened: set[str] = set()
         self.superseded: set[Submission] = set()
         self.competitor: dict[Submission, Submission] = {}
@@ -68,16 +70,17 @@ class State:
 
     def note(self, fact: object) -> None:
         match fact:
-            case Submission(step) if self.has_run_hold(step):
-                self.competitor[fact] = self._first_of_hold.setdefault(step.run, fact)
-            case Submission():
-                self.competitor[fact] = fact
+            case Submission(step):
+                is_held = self.has_run_hold(step)
+                self.competitor[fact] = self._first_of_hold.setdefault(step.run, fact) if is_held else fact
             case Attempt():
                 self.working.append(fact)
             case Ended(attempt):
                 self.working.remove(attempt)
             case Revoked(pods):
                 self.revoked |= pods
+            case Overdue(pods):
+                self.overdue |= pods
             case SpecChanged(spec):
                 self.spec = spec
             case Superseded(submission):
@@ -221,7 +224,7 @@ class Order:
         state = self._state
         if attempt.pod in state.revoked:
             return state.scenario["on-lost"] != "continue"
-        return self._is_replaced(attempt.submission)
+        return attempt.pod in state.overdue or self._is_replaced(attempt.submission)
 
     def _is_replaced(self, submission: Submission) -> bool:
         return self._state.scenario.on_conflict == "Replace" and self._state.is_superseded(submission)
@@ -262,7 +265,11 @@ class Holds:
         # Steps that wait for nothing have no order, so either may begin a run that is repeated as a whole.
         may_begin = not fact.step.waits_for and (last.step == fact.step or self._is_deploy_due)
         is_first = fact.step != state.scenario.test or may_begin
-        if not (is_first and fact.submission is not last.submission):
+        # Guarantee "`maxHold` stops a holder before the next starts": a retry begins a new hold, as a rerun does.
+        is_retry = last.pod in state.overdue
+        if is_retry and state.scenario["hold"] == "job":
+            return
+        if not (is_first and (is_retry or fact.submission is not last.submission)):
             check = "repair-splits-hold" if fact.submission.by_repair else "hold-split"
             yield Finding(3, check, f"{intruder.pod} had the lock between {last.pod} and {fact.pod}")
 
@@ -273,6 +280,7 @@ class Conflicts:
     def __init__(self, state: State) -> None:
         self._state = state
         self._by_age: list[Submission] = []
+        self._submitted: set[Step] = set()
         self.repeats: set[Submission] = set()
         self._started: set[Submission] = set()
         self._skipped: set[Submission] = set()
@@ -282,9 +290,11 @@ class Conflicts:
         match fact:
             case Reset():
                 self._by_age.clear()
+                self._submitted.clear()
             case Submission(step):
-                # Guarantee "Older work never displaces newer": it dates Jobs, and leaves the age of a repeat open.
-                is_task_again = state.scenario["work"] == "tool" and any(old.step == step for old in self._by_age)
+                # Guarantee "Older work never displaces newer": a repeat is as old as the first try, or as its hold.
+                is_task_again = state.scenario["work"] == "tool" and step in self._submitted
+                self._submitted.add(step)
                 if fact.by_repair or is_task_again:
                     self.repeats.add(state.competitor[fact])
                 if fact.by_repair or state.competitor[fact] is fact:
@@ -353,6 +363,9 @@ class Policies:
     def _is_overtaken(self, submission: Submission) -> bool:
         competitor, repeats = self._state.competitor, self._conflicts.repeats
         newer = set(self._conflicts.newer_than(competitor[submission])) - repeats
+        # Guarantee "Older work never displaces newer": an unscheduled pod competes as its hold, also after that.
+        if (self._state.scenario["wait-mode"], self._state.scenario["hold"]) == ("schedule", "barrier"):
+            newer = {other for other in newer if other.step.run != submission.step.run}
         return competitor[submission] not in repeats and any(competitor[other] in newer for other in self._rest.queued)
 
 

@@ -111,6 +111,12 @@ class Stage:
         self.record(f"{done.stdout}{done.stderr}exit code {done.returncode}")
         return done
 
+    async def note_logs(self, pod: str) -> None:
+        """Add a pod's logs to the timeline. Nothing has to react to that."""
+        options = ["--all-containers", "--prefix", "--timestamps", "--ignore-errors"]
+        done = await self._run(["kubectl", "-n", self.namespace, "logs", pod, *options])
+        self.timeline.add(f"logs of {pod}:\n{done.stdout}")
+
     async def koncli(self, verb: str, target: str, *words: str) -> int:
         """Change an object such as `mutex/staging/eu`, and return the exit code."""
         kind, name = target.split("/", 1)

@@ -62,6 +62,17 @@ _JOBS: Final = {"work": ["one-pod", "parallel", "indexed"]}
 _TWO_PODS: Final = {"completions": 2, "parallelism": 2}
 _ENDS_AT_7: Final = {"rules": [{"action": "FailJob", "onExitCodes": {"operator": "In", "values": [7]}}]}
 _IN_ORDER: Final = {"behind": ["barrier", "gate"]}
+_HOLDS_ALONE: Final = {
+    "lock": ["Queue", "Skip", "KeepNewest", "Replace", "rwmutex"],
+    "app": ["succeeds", "fails-once", "fails", "hangs"],
+}
+_KEEPS_RETRYING: Final = {
+    "work": ["tool"],
+    "restart": ["Never"],
+    "hold": ["none", "barrier"],
+    # A deleted task would announce a try that never comes, for which `explain` has no repair.
+    "event": ["none", "eviction", "job-replaced", "run-repeated", "paused", "lease-lost", "barrier-failed"],
+}
 
 TABLE: Final = {
     # ---- work
@@ -112,7 +123,12 @@ TABLE: Final = {
     "early-release": {
         "no": Value(weight=3),
         "yes": Value(annotations={"early-release": "true"}, needs={"restart": ["Never", "FailJob"]}),
+        "main-container": Value(
+            annotations={"early-release": "main-container", "main-container": "main"},
+            needs={"restart": ["Never", "FailJob"]},
+        ),
     },
+    "last-try": {"unsaid": Value(weight=3), "said": Value(needs=_KEEPS_RETRYING)},  # by the tool, on each pod
     "arrive-on": {"success": Value(weight=3), "completion": Value(needs=_IN_ORDER), "start": Value(needs=_IN_ORDER)},
     "on-lost": {
         "continue": Value(),
@@ -140,6 +156,8 @@ TABLE: Final = {
         "run-repeated": Value(after=events.repeat_run),
         "paused-first": Value(before=events.pause),
         "paused": Value(during=events.pause),
+        "slot-paused": Value(during=events.pause_slot, needs={"lock": ["slots"], "keyed": ["no"]}),
+        "max-hold": Value(during=events.exceed_max_hold, retries=1, is_healthy=False, needs=_HOLDS_ALONE),
         "spec-changed": Value(during=events.change_spec),
         "lock-replaced": Value(during=events.replace_lock),
         "lease-lost": Value(during=events.revoke_lease, retries=1, is_healthy=False),

@@ -104,6 +104,14 @@ class Revoked:
 
 
 @dataclass
+class Overdue:
+    pods: set[str]
+
+    def __str__(self) -> str:
+        return f"user sets a maxHold that {sorted(self.pods)} have exceeded"
+
+
+@dataclass
 class SpecChanged:
     spec: dict
 
