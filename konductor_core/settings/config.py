@@ -20,11 +20,13 @@ from konductor_core.values import process
 from konductor_core.values.durations import to_ms
 from konductor_core.values.names import check_count, check_holder, check_key, check_namespace
 
-__all__ = ["DEFAULT_RETRIES", "DEFAULT_URL", "IN_CLUSTER_URL", "SOURCES", "Route", "Settings"]
+__all__ = ["CONNECTION_SETTINGS", "DEFAULT_RETRIES", "DEFAULT_URL", "IN_CLUSTER_URL", "SOURCES", "Route", "Settings"]
 
 IN_CLUSTER_URL: Final = "rediss://konductor-redis.konductor-system.svc:6380/0"
 DEFAULT_URL: Final = "redis://localhost:6379/0"
 DEFAULT_RETRIES: Final = 5
+CONNECTION_SETTINGS: Final = ("redis_", "sentinel_", "connection_dir")
+"""Prefixes of the settings that a user's own Redis client, or an Airflow connection, replaces together."""
 
 _Reader = Callable[[object, str], object]
 """Converts a value of a flag, a variable or the file. The text names its source in errors."""

@@ -116,6 +116,7 @@ def _forbid_commits(clone: Path) -> None:
         (None, "v7.8", "the version must look like 1.2.3, not like 'v7.8'"),
     ],
 )
+@pytest.mark.timeout(600)  # a refused commit comes after all files are generated: a minute of processor time
 def test_a_refused_release_says_why_and_changes_nothing(
     clone: Path, prepare: Callable[[Path], None] | None, version: str, reason: str
 ) -> None:

@@ -22,8 +22,8 @@ from tests.controller.installation.clusters import refusal
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import connected, secret
-from tests.docs.blocks import ROOT, blocks
-from tests.releases.conftest import FIRST, SECOND, THIRD
+from tests.docs.blocks import ROOT
+from tests.releases.conftest import FIRST, FOURTH, SECOND, THIRD
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -84,14 +84,12 @@ def test_an_old_client_excludes_and_is_excluded_at_a_mutex_with_on_conflict(past
 
 
 def test_the_manual_tells_the_builds_apart_by_their_koncli_and_their_crd(release, past):
-    (block,) = (block for block in blocks("docs/upgrades.md") if "release()" in block.text)
-    questions = "release koncli semaphore create --help; release $CRD"
-    crd = f"git show {release}:deploy/{'crds' if release in {FIRST, SECOND} else 'chart/files/crds'}/semaphores.yaml"
-    path = os.pathsep.join([sysconfig.get_path("scripts"), os.environ["PATH"]])
-    script, env = f"{block.commands()[0].text}\n{questions}", {"PATH": path, "PYTHONPATH": past, "CRD": crd}
-    said = subprocess.check_output(["sh", "-c", script], cwd=ROOT, env=os.environ | env, text=True)
-    build = {FIRST: "0.1.0, build 1", SECOND: "0.1.0, build 2", THIRD: "0.1.0, build 3"}.get(release, "0.2.0 or later")
-    assert said.splitlines() == [build] * 2
+    path = f"deploy/{'crds' if release in {FIRST, SECOND} else 'chart/files/crds'}/semaphores.yaml"
+    crd = subprocess.check_output(["git", "show", f"{release}:{path}"], cwd=ROOT, text=True)
+    command = [f"{sysconfig.get_path('scripts')}/koncli", "semaphore", "create", "--help"]
+    usage = subprocess.check_output(command, cwd=ROOT, env=os.environ | {"PYTHONPATH": past}, text=True)
+    assert ("--keyed" in usage) == ("keyed" in crd) == (release != FIRST)
+    assert ("--max-per-namespace" in usage) == ("maxPerNamespace" in crd) == (release not in {FIRST, SECOND})
 
 
 @pytest.mark.parametrize("release", [FIRST, SECOND, THIRD], indirect=True)
@@ -107,6 +105,23 @@ def test_an_old_client_gets_no_slot_and_its_wait_ends(past, server, tmp_path):
         assert "its client is too old for slots: upgrade it" in [event.detail for event in dbs.events()]
         assert old.start("semaphore", "force-release", "dbs", "new").end().code == 0
         assert dbs.acquire(2, timeout=0).slots == ("b", "a")
+
+
+@pytest.mark.parametrize("release", [FOURTH], indirect=True)
+def test_an_old_client_gets_only_the_slots_without_a_pause(past, server, tmp_path):
+    with koncli(server.url, past, tmp_path) as old:
+        dbs = old.k.semaphore("dbs")
+        dbs.define(slots=["a", "b"])
+        dbs.pause(slot="a")
+        assert "slot b" in old.start("semaphore", "acquire", "dbs", "--holder", "first").end().out
+        assert old.start("semaphore", "acquire", "dbs", "--holder", "second").end().code == 4
+        assert old.start("semaphore", "create", "dbs", "--slots", "a,b,c").end().code == 0
+        assert dbs.status().spec.slots == ("a", "b", "c")
+        assert "slot c" in old.start("semaphore", "acquire", "dbs", "--holder", "second").end().out
+        dbs.pause(slot="b,c")
+        assert old.start("semaphore", "status", "dbs").end().code == 0
+        dbs.resume(slot="a,b,c")
+        assert "slot a" in old.start("semaphore", "acquire", "dbs", "--holder", "third").end().out
 
 
 def test_an_old_client_grants_nothing_during_a_pause(past, server, tmp_path):

@@ -74,7 +74,8 @@ def _section(item: griffe.Object) -> Iterator[str]:
     if item.name.endswith(("Konductor", "Spec")) and isinstance(init := own.get("__init__"), griffe.Function):
         yield _signature(item.name, init)
     members = [member for name, member in own.items() if name[0] != "_" and isinstance(member, griffe.Object)]
-    fields = _field_descriptions(item)
+    members = [member for member in members if not _describes_schema(member)]
+    fields = _inherited_descriptions(item) | _field_descriptions(item)
     rows = [
         (code(member.name), code(_type(member)), _docstring(member) or fields.get(member.name, ""))
         for member in members
@@ -89,6 +90,21 @@ def _type(attribute: griffe.Attribute) -> str:
     """Return the annotation, or the value of a class's constant such as an error's `exit_code`."""
     is_constant = "class-attribute" in attribute.labels and isinstance(attribute.value, str)
     return str(attribute.annotation or (f"= {attribute.value}" if is_constant else ""))
+
+
+def _describes_schema(member: griffe.Object) -> bool:
+    """Return whether the member is a constant with which a model describes its CRD."""
+    return ".models." in member.path and member.name in {"about", "columns", "ignored", "rules"}
+
+
+def _inherited_descriptions(item: griffe.Class) -> dict[str, str]:
+    """Return the docstrings of the attributes of the base classes. The nearest base wins."""
+    descriptions = {}
+    for base in reversed(item.mro()):
+        for name, member in base.members.items():
+            if isinstance(member, griffe.Attribute) and member.docstring:
+                descriptions[name] = _docstring(member)
+    return descriptions
 
 
 def _field_descriptions(item: griffe.Class) -> dict[str, str]:

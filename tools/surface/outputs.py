@@ -29,7 +29,7 @@ SCRIPTS: Final = (
     """semaphore create x --permits 1; semaphore acquire x; semaphore acquire x --holder b --timeout 0
     semaphore acquire x --permits 2; semaphore renew x; semaphore holders x; semaphore status x; explain semaphore/x
     top --once; get semaphores; semaphore release x; semaphore renew x --ttl 1m; semaphore acquire x --holder b
-    semaphore force-release x b; events semaphore/x; delete semaphore/x""",
+    semaphore force-release x b; events semaphore/x; history semaphore/x; delete semaphore/x""",
     """mutex create x; mutex lock x; mutex renew x; mutex status x; mutex unlock x
     rwmutex create x; rwmutex rlock x; rwmutex status x; rwmutex unlock x; rwmutex lock x; release rwmutex/x
     lease create x; lease acquire x; lease renew x; lease status x; lease release x
