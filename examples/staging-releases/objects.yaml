@@ -4,6 +4,7 @@ metadata:
   name: staging
 spec:
   ttl: 1m
+  maxHold: 20m
 ---
 apiVersion: konductor.io/v1
 kind: Barrier

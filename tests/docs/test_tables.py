@@ -16,6 +16,7 @@ from konductor_core.settings.redis_url import IGNORED, OPTIONS
 from konductor_core.storage import keys
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
+from konductor_core.values.members import JobStamp
 from konductor_core.values.process import Owner
 from tests.docs.blocks import ROOT
 from tests.support.looking import look
@@ -82,7 +83,13 @@ def _row_of(key: str) -> list[str]:
     raise AssertionError(f"no row for {key}")
 
 
-MARKS = {"semaphore": "permits", "barrier": "expected", "waitgroup": "anonymous", "gate": "conditions"}
+MARKS = {
+    "semaphore": "permits",
+    "mutex": "permits",
+    "barrier": "expected",
+    "waitgroup": "anonymous",
+    "gate": "conditions",
+}
 """Kind → a field that only its hash has: the hashes of all are called o."""
 
 
@@ -105,6 +112,8 @@ CONTROLLERS = (
     "namespaces",
     "obstacles",
     "shortages",
+    "idle",
+    "evaluated",
     "pulse",
     "written",
 )
@@ -130,6 +139,14 @@ def _look(client: redis.Redis) -> set[str]:
     return found
 
 
+def _compete(k: Konductor) -> None:
+    """Leave a holder, a loser and a waiter at a mutex with `onConflict`."""
+    k.mutex("m").define(on_conflict="KeepNewest")
+    mutex = keys.ObjectKeys("ns", Kind.MUTEX, "m")
+    for job in "abc":
+        k.driver.call(AcquireRequest((mutex,), (1,), job, owner=Owner(), job=JobStamp(job)).call("wait"))
+
+
 def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
     seen = set()
     with Konductor(valkey_server.url, namespace="ns") as k, valkey_server.client(decode_responses=True) as client:
@@ -139,11 +156,10 @@ def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
         k.semaphore("keyed", key="a").acquire(ttl="1h")
         barrier.define(expected=2, timeout="1h", quorum=1)
         rounds.define(expected=1, cyclic=True)
-        group = k.waitgroup("g")
+        group, gate = k.waitgroup("g"), k.gate("ready")
         group.define()
         group.add("a")
         group.add(count=2)
-        gate = k.gate("ready")
         gate.define(["job/migrate"], timeout="1h")
         look(k, "ready", migrate="Running")
         lease = semaphore.acquire(permits=2, holder="twice")
@@ -153,6 +169,7 @@ def test_what_is_in_redis_is_what_the_page_says(valkey_server: Server) -> None:
         k.driver.run(presence.note_gone("ns", "uid"))
         both = keys.ObjectKeys("ns", Kind.SEMAPHORE, "keyed", "a"), keys.ObjectKeys("ns", Kind.SEMAPHORE, "s")
         k.driver.call(AcquireRequest(both, (1, 1), "both", owner=Owner()).call("wait"))
+        _compete(k)
         waiters = [
             threading.Thread(target=lambda: semaphore.acquire(permits=3, holder="a").release()),
             threading.Thread(target=lambda: semaphore.acquire(permits=3, holder="b").release()),
