@@ -196,6 +196,18 @@ def test_processes_of_one_host_exclude_each_other(place: Place) -> None:
     assert two["token"] > one["token"]
 
 
+def test_the_clock_of_a_test_ignores_a_lease_that_an_earlier_test_has_left(any_server, k, monkeypatch):
+    with Konductor(any_server.url, namespace=k.namespace) as earlier:
+        left = earlier.semaphore("one").acquire(ttl=TTL, renew=True)
+    with any_server.client() as client:
+        clock = SteppedClock(monkeypatch, client)
+        clock.advance(TTL / 2)
+        until(lambda: left._hold.failure, "a renewal has failed")
+        clock.advance(TTL)
+        assert left._renewal.ended.wait(PATIENCE)
+        assert clock._paused_until == 0
+
+
 def test_closing_ends_the_renewals(any_server, k, clock):
     with Konductor(any_server.url, namespace=k.namespace) as other:
         lease = other.semaphore("one").acquire(ttl=TTL, renew=True, holder="a")

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from konductor_core.drivers._async import waits as async_waits
 from konductor_core.drivers._sync import waits
+from konductor_core.handles.lease import _Renewal
 from konductor_core.values.clock import boottime
 from tests.support.servers import eventually, until
 
@@ -135,15 +136,23 @@ class SteppedClock:
         read, pause, async_pause = time.clock_gettime, waits.Session._pause, async_waits.AsyncSession._pause
         monkeypatch.setattr(time, "clock_gettime", lambda clock: read(clock) + self._ahead * (clock == _BOOT_CLOCK))
 
+        # The thread of a lease that an earlier test has left may still pause. Its tasks have ended with their loop.
+        start, stop_flags = _Renewal.start, []
+
+        def start_own(renewal: _Renewal) -> None:
+            stop_flags.append(renewal._stopped)
+            start(renewal)
+
         def pause_in_steps(waiter: waits.Session, seconds: float) -> bool:
-            return any(pause(waiter, step) for step in self._steps(seconds))
+            return any(pause(waiter, step) for step in self._steps(seconds, is_noted=waiter._stop in stop_flags))
 
         async def async_pause_in_steps(waiter: async_waits.AsyncSession, seconds: float) -> bool:
-            for step in self._steps(seconds):
+            for step in self._steps(seconds, is_noted=True):
                 if await async_pause(waiter, step):
                     return True
             return False
 
+        monkeypatch.setattr(_Renewal, "start", start_own)
         monkeypatch.setattr(waits.Session, "_pause", pause_in_steps)
         monkeypatch.setattr(async_waits.AsyncSession, "_pause", async_pause_in_steps)
 
@@ -158,7 +167,7 @@ class SteppedClock:
 
     @property
     def pause_left(self) -> float:
-        """Seconds until the end of the pause that the library began last."""
+        """Seconds until the end of the pause that a renewal of this test began last."""
         return self._paused_until - boottime()
 
     def outlast(self, ttl: float) -> None:
@@ -177,8 +186,10 @@ class SteppedClock:
             self.advance(ttl / 2)
             yield lambda: self.pause_left > ttl / 6  # after a renewal it pauses for a third
 
-    def _steps(self, seconds: float) -> Iterator[float]:
-        end = self._paused_until = boottime() + seconds
+    def _steps(self, seconds: float, *, is_noted: bool) -> Iterator[float]:
+        end = boottime() + seconds
+        if is_noted:
+            self._paused_until = end
         while (left := end - boottime()) > 0:
             yield min(left, self.LOOK)
         yield 0.0
