@@ -48,6 +48,13 @@ def in_use(pod: Pod, name: str = "load") -> int:
     return pod.k.semaphore(name).status().in_use
 
 
+def test_held_says_when_a_lease_has_exceeded_max_hold(pod, api):
+    pod.k.semaphore("load").define(permits=1, max_hold="1s")
+    assert api.post("/v1/semaphores/load/acquire").status == 200
+    until(lambda: api.get("/v1/held").document["held"][0].get("overdue"), "it is overdue")
+    assert in_use(pod) == 1
+
+
 # ---- keys
 
 
