@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -11,7 +12,7 @@ import time
 from pathlib import Path
 
 VOLUME = Path("/run/konductor")
-ENVIRONMENT = {**os.environ, "KONDUCTOR_RUN_DIRECTORY": str(VOLUME)}
+ENVIRONMENT = {**os.environ, "KONDUCTOR_RUN_DIRECTORY": str(VOLUME), "KONDUCTOR_ACQUIRE_IN_KEEPER": "true"}
 
 
 def start(*command: str) -> subprocess.Popen[bytes]:
@@ -56,6 +57,8 @@ def bare() -> float:
 
 def pod() -> float:
     """Return the seconds until a pod's own containers start: the keeper, and an acquire with a wait."""
+    shutil.rmtree(VOLUME, ignore_errors=True)
+    VOLUME.mkdir()
     began = time.monotonic()
     keeper = start("konductor-sidecar", "keep", "--before-acquire")
     run("konductor-sidecar", "acquire", "semaphore/permits", "--after", "gate/open", "forever", "--hand-over")

@@ -8,6 +8,7 @@ if TYPE_CHECKING:
     from konductor_core.values.process import Owner
 
 __all__ = [
+    "ACQUIRE_IN_KEEPER",
     "HOLD_ROLE",
     "JOB_STAMP",
     "MEMBERS_LIMIT",
@@ -30,6 +31,9 @@ HOLD_ROLE: Final = "KONDUCTOR_HOLD_ROLE"
 
 RESTARTS_ALWAYS: Final = "KONDUCTOR_RESTARTS_ALWAYS"
 """Set in the acquire container of a pod that never ends. A final loss at a mutex would keep it down for good."""
+
+ACQUIRE_IN_KEEPER: Final = "KONDUCTOR_ACQUIRE_IN_KEEPER"
+"""Set in an acquire container and a keeper that have the same variables, so that the keeper can run the acquire."""
 
 
 def member_name(owner: Owner, client: str = "") -> str:

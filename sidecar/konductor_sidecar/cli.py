@@ -16,7 +16,7 @@ from konductor_core.errors import InvalidInput, KonductorError, either, instead,
 from konductor_core.values.amounts import parse_amount
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import check_namespace, split_key
-from konductor_sidecar import init_containers, keeper
+from konductor_sidecar import init_containers, keeper, relay
 from konductor_sidecar.ready import HOOK_PATIENCE, PATIENCE, is_ready
 
 if TYPE_CHECKING:
@@ -27,6 +27,8 @@ __all__ = ["perform", "report", "sidecar"]
 FOREVER: Final = "forever"
 """In place of the timeout of a wait that has none."""
 ON_LOST: Final = ("continue", "signal", "delete-pod")
+_IN_KEEPER: Final = object()
+"""The object of the context in which the keeper runs the acquire container's command."""
 
 
 def _object(kinds: Sequence[Kind], text: str, _what: str) -> ObjectRef:
@@ -129,7 +131,9 @@ def arrive(objects: Sequence[ObjectRef]) -> None:
 )
 @click.option("--hand-over", is_flag=True, help="Exit only when a keeper with --before-acquire has taken the grants.")
 @namespace_option
+@click.pass_context
 def acquire(
+    context: click.Context,
     *,
     amounts: Sequence[tuple[str, int]],
     ttl: str | None,
@@ -154,6 +158,7 @@ def acquire(
         after=after,
         namespace=namespace,
         hands_over=hand_over,
+        is_keeper=context.obj is _IN_KEEPER,
     )
 
 
@@ -198,7 +203,7 @@ def keep(
 
             asyncio.run(with_api.keep(task, loopback=not no_loopback))
         else:
-            keeper.keep(task)
+            keeper.keep(task, _perform_in_keeper if before_acquire and relay.is_wanted() else None)
 
 
 @sidecar.command()
@@ -209,16 +214,23 @@ def ready(context: click.Context, *, waits: bool) -> None:
     context.exit(0 if is_ready(HOOK_PATIENCE if waits else PATIENCE) else 1)
 
 
-def perform(arguments: Sequence[str]) -> int:
+def perform(arguments: Sequence[str], where: object = None) -> int:
     """Parse and run one command line; return its exit code. Errors are raised."""
     try:
-        with sidecar.make_context("konductor-sidecar", list(arguments)) as context:
+        with sidecar.make_context("konductor-sidecar", list(arguments), obj=where) as context:
             sidecar.invoke(context)
     except click.exceptions.Exit as error:
         return error.exit_code
     except click.ClickException as error:
         raise InvalidInput(error.format_message()) from None
     return 0
+
+
+def _perform_in_keeper(arguments: list[str]) -> int:
+    try:
+        return perform(arguments, _IN_KEEPER)
+    except Exception as error:  # noqa: BLE001 - as in the acquire container, it becomes one line and a code
+        return report(error)
 
 
 def report(error: BaseException) -> int:

@@ -25,11 +25,16 @@ LOOK_INTERVAL: Final = 0.1
 """Seconds between two looks of a keeper that holds nothing yet. Every container runtime shares plain files."""
 
 
-def offer(volume: Volume, grants: Sequence[Grant], seconds: float) -> bool:
-    """Return True once a keeper has taken these grants, or False after `seconds`; no keeper takes them then."""
+def offer(volume: Volume, grants: Sequence[Grant], seconds: float, *, is_keeper: bool = False) -> bool:
+    """Return True once a keeper has taken these grants, or False after `seconds`; no keeper takes them then.
+
+    A keeper that acquires takes its own offer.
+    """
     volume.write_grants(grants, OFFER)
     began = boottime()
     try:
+        if is_keeper:
+            take(volume)
         while volume.has(OFFER) and (waited := boottime() - began) < seconds:
             time.sleep(0.005 if waited < 1 else LOOK_INTERVAL)  # noqa: TID251 - it waits for a file
     finally:

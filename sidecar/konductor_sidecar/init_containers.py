@@ -148,12 +148,14 @@ def acquire_all(
     namespace: str | None = None,
     hands_over: bool = False,
     is_hold: bool = False,
+    is_keeper: bool = False,
 ) -> None:
     """Wait for the objects of `after`, acquire permits, `semaphore/x` → amount, and write the grants to the volume.
 
     The permits are those of `namespace`, by default the pod's. A restarted container gets the same grants again.
     After an error, nothing is held or queued. If it `hands_over`, a keeper runs already, and must take the grants.
-    With `is_hold`, the leases outlast the pod: the holder's name says until when.
+    With `is_hold`, the leases outlast the pod: the holder's name says until when. With `is_keeper`, this process is
+    that keeper.
     """
     volume = Volume(root(os.environ))
     for name in () if hands_over else ("ready", "started"):  # of a former sandbox of the pod
@@ -181,10 +183,10 @@ def acquire_all(
                     leases = _join_hold(holds.PodHold(k, host, holder, names), ask, volume, deadline, settings.holder)
                 else:
                     leases = ask(host, holder)
-                if not _pass_on(volume, names, leases, hands_over=hands_over):
+                if not _pass_on(volume, names, leases, hands_over=hands_over, is_keeper=is_keeper):
                     _release(leases)
                     leases = ()
-                    _await_keeper(volume, deadline)
+                    _await_keeper(volume, deadline, is_keeper=is_keeper)
                 elif not hands_over or _seconds_left(leases) > 0:  # else this process was stopped for long
                     break
         except WaitTimeout:
@@ -242,21 +244,23 @@ def _seconds_left(leases: Sequence[Lease]) -> float:
     return min((lease.expires_in for lease in leases if not lease.is_start), default=inf)
 
 
-def _await_keeper(volume: Volume, deadline: Deadline) -> None:
+def _await_keeper(volume: Volume, deadline: Deadline, *, is_keeper: bool) -> None:
     """Wait without permits until the keeper runs. Raises `WaitTimeout`."""
     message(f"{KEEPER} has not taken the permits: gave them back, and waiting until it runs")
-    if not hand_over.offer(volume, (), inf if deadline.left is None else max(deadline.left, KEEPER_PATIENCE)):
+    seconds = inf if deadline.left is None else max(deadline.left, KEEPER_PATIENCE)
+    if not hand_over.offer(volume, (), seconds, is_keeper=is_keeper):
         raise WaitTimeout(f"{KEEPER} does not run, so nothing would renew the leases", hint="see its log for the cause")
 
 
-def _pass_on(volume: Volume, names: list[str], leases: Sequence[Lease], *, hands_over: bool) -> bool:
+def _pass_on(volume: Volume, names: list[str], leases: Sequence[Lease], *, hands_over: bool, is_keeper: bool) -> bool:
     """Write the grants to the volume. Return False if a keeper should have taken them, and has not."""
     grants = [as_grant(*each) for each in zip(names, leases, strict=True)]
     try:
         for grant in grants:
             volume.show(grant, HELD)
         if hands_over:
-            return hand_over.offer(volume, grants, min(KEEPER_PATIENCE, _seconds_left(leases) / 2))
+            seconds = min(KEEPER_PATIENCE, _seconds_left(leases) / 2)
+            return hand_over.offer(volume, grants, seconds, is_keeper=is_keeper)
         volume.write_grants(grants)
     except OSError as error:
         raise KonductorError(

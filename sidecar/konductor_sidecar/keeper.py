@@ -20,7 +20,7 @@ from koncli.terminated import TerminatedError
 from konductor_core.client import Konductor
 from konductor_core.settings.config import Settings
 from konductor_core.values import process
-from konductor_sidecar import app_exit
+from konductor_sidecar import app_exit, delegate
 from konductor_sidecar._sync.ledger import Ledger
 from konductor_sidecar.losses import react
 from konductor_sidecar.volume import Volume, root
@@ -81,10 +81,11 @@ class Task(NamedTuple):
             app_exit.watch(app_exit.AppProcesses(pod_uid, self.release_after), note_exit)
 
 
-def keep(task: Task) -> None:
+def keep(task: Task, acquire: Callable[[list[str]], int] | None = None) -> None:
     """Take over the grants in the volume, renew them until SIGTERM or SIGINT, release them.
 
-    The signals were kept pending until now. From here on, they raise `TerminatedError`.
+    The signals were kept pending until now. From here on, they raise `TerminatedError`. With `acquire`, the keeper
+    first runs the command of the acquire container.
     """
     volume, uid = Volume(root(os.environ)), process.owner(os.environ).uid
     volume.remove("ready")
@@ -97,6 +98,8 @@ def keep(task: Task) -> None:
             if os.getpid() == 1:
                 signal.signal(signal.SIGCHLD, lambda *_: reap())
             signal.pthread_sigmask(signal.SIG_UNBLOCK, (signal.SIGTERM, signal.SIGINT))
+            if acquire:
+                delegate.serve(volume, acquire)
             ledger.adopt_all(queues=task.queues)
             ledger.begin()
             while True:

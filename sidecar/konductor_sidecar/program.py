@@ -26,10 +26,21 @@ def _prepare(arguments: list[str]) -> None:
     end_on(dict.fromkeys(SIGNALS, _terminate))
 
 
+def _relay(arguments: list[str]) -> int | None:
+    """Return the exit code of an acquire that the keeper has run, or None if this process must run the command."""
+    if arguments[:1] != ["acquire"] or "--hand-over" not in arguments:
+        return None
+    from konductor_sidecar import relay
+
+    return relay.relay(arguments) if relay.is_wanted() else None
+
+
 def run(arguments: list[str]) -> int:
     """Run a command line; returns its exit code, never raises."""
     try:
         _prepare(arguments)
+        if (code := _relay(arguments)) is not None:
+            return code
         gc.disable()  # garbage collection while modules load would take a third of the time
         from konductor_sidecar.cli import perform
 

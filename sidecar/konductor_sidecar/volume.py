@@ -7,6 +7,8 @@
                          state        held, lost or released
     leases.json     the same for the keeper, with expiries by the clock of `boot_ms`
     offer.json      grants that `acquire` offers to a keeper that was started before it
+    acquire.args    the command of the acquire container, if it asks the keeper to run that
+    acquire.sock    where the keeper then sends the log and the exit code
     deadlines/      deadlines of waits, which survive restarts of their containers
     passed/         waits that have ended, until their container has
     ready           exists while the keeper is ready to renew the pod's leases

@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.errors import InvalidInput
 from konductor_core.values.kube_objects import JOB_INDEX
-from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, RESTARTS_ALWAYS, PodRole
+from konductor_core.values.members import ACQUIRE_IN_KEEPER, HOLD_ROLE, JOB_STAMP, RESTARTS_ALWAYS, PodRole
 from konductor_webhook.injection.environment import PodJob
 from konductor_webhook.injection.inject import inject
 from tests.webhook.pods import DEFAULTS, JOB, admitted, named, pod
@@ -136,3 +136,19 @@ def test_the_acquire_container_gets_the_role_of_its_pod(job, index, role):
     variables = named(inject(sent, DEFAULTS, job=job or PodJob()).pod, "konductor-acquire")["env"]
     (value,) = [variable["value"] for variable in variables if variable["name"] == HOLD_ROLE]
     assert (PodRole.parse(value), "$" in value) == (role._replace(run="v 1"), False)
+
+
+@pytest.mark.parametrize(
+    "annotations,in_keeper",
+    [
+        ({}, True),
+        ({"hold-until": "barrier/tested", "run": "v1"}, True),
+        ({"api": "true"}, False),
+        ({"image": "example.org/older:1"}, False),
+    ],
+)
+def test_a_keeper_that_runs_the_acquire_has_all_its_variables(annotations, in_keeper):
+    made = admitted(of_job(MUTEX | annotations)).pod
+    acquirer, keeper = (named(made, f"konductor-{name}")["env"] for name in ("acquire", "keeper"))
+    assert ({"name": ACQUIRE_IN_KEEPER, "value": "true"} in acquirer) == in_keeper
+    assert keeper == acquirer

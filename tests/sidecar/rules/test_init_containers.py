@@ -125,6 +125,20 @@ def test_a_container_that_was_stopped_beyond_its_leases_end_does_not_start_the_a
     assert sandbox.holders() == ["rival"]
 
 
+def test_a_keeper_that_acquires_takes_its_own_offer_unless_that_has_expired(sandbox, monkeypatch):
+    def stop_once(*_):
+        if not tokens:
+            tokens.append(sandbox.lease().token)
+            sandbox.advance(TTL)
+
+    tokens = []
+    monkeypatch.setattr(hand_over, "take", lambda volume, take=hand_over.take: stop_once() or take(volume))
+    sandbox.acquire(hands_over=True, is_keeper=True)
+    (grant,) = sandbox.volume.read_grants()
+    assert grant.token == sandbox.lease().token > tokens[0]
+    assert grant.seconds_left() > TTL - 1
+
+
 def test_a_lease_with_a_moment_left_is_enough_since_the_keeper_has_it(sandbox):
     sandbox.once(lambda: (hand_over.take(sandbox.volume), sandbox.advance(TTL - 0.5)))
     sandbox.acquire(hands_over=True)

@@ -16,7 +16,7 @@ from konductor_core.pods.annotations import ACQUIRER, CONNECTION_DIRECTORY, CONN
 from konductor_core.values import amounts
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import HOLD_ROLE, RESTARTS_ALWAYS, PodRole
+from konductor_core.values.members import ACQUIRE_IN_KEEPER, HOLD_ROLE, RESTARTS_ALWAYS, PodRole
 from konductor_core.values.names import LABEL_MAX
 from konductor_core.values.quantities import Amount, milli
 from konductor_core.values.shapes import items, mapping, named
@@ -176,11 +176,24 @@ class Builder:
         if self.hands_over:
             args += ["--hand-over"]
         container = self._container(ACQUIRER, "acquire", *args)
-        if self.role:  # a variable, because an image of 0.2.0 would refuse an option
-            container["env"].append({"name": HOLD_ROLE, "value": str(self.role)})
-        if self.restarts_always and any(lock.kind is Kind.MUTEX for lock in wanted.acquires):
-            container["env"].append({"name": RESTARTS_ALWAYS, "value": "true"})
+        container["env"] += self._acquire_variables()
         return container
+
+    @property
+    def _acquires_in_keeper(self) -> bool:
+        """True if the keeper runs the acquire. One with the API does not: it answers while the pod waits."""
+        return self.hands_over and not self.wanted.api
+
+    def _acquire_variables(self) -> list[dict[str, str]]:
+        """Return the variables of the acquire. They are no options, because an image of 0.2.0 would refuse those."""
+        variables = {}
+        if self.role:
+            variables[HOLD_ROLE] = str(self.role)
+        if self.restarts_always and any(lock.kind is Kind.MUTEX for lock in self.wanted.acquires):
+            variables[RESTARTS_ALWAYS] = "true"
+        if self._acquires_in_keeper:
+            variables[ACQUIRE_IN_KEEPER] = "true"
+        return [{"name": name, "value": value} for name, value in variables.items()]
 
     def keeper(self) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
@@ -197,7 +210,10 @@ class Builder:
             args += ["--api"]
             if self.host_network:  # other pods on the node can reach its loopback
                 args += ["--no-loopback"]
-        return {**self._container(KEEPER, "keep", *args), "restartPolicy": "Always", **start}
+        container = self._container(KEEPER, "keep", *args)
+        if self._acquires_in_keeper:
+            container["env"] += self._acquire_variables()
+        return {**container, "restartPolicy": "Always", **start}
 
     def idle(self) -> dict[str, Any]:
         """Return the container that stands in for work that is done."""
