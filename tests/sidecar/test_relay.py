@@ -55,6 +55,7 @@ def test_each_container_has_its_own_log(pod):
     assert acquired.code == 0
     assert "barrier/b is open" in acquired.err
     assert acquired.err.splitlines()[-1].startswith(f"acquired semaphore/load=1 as load-1, token {pod.token('load')}")
+    keeper.said("keeping")
     renews(pod)
     kept = keeper.end(signal.SIGTERM)
     assert (kept.code, kept.err.splitlines()) == (0, ["keeping semaphore/load", "semaphore/load: released"])
