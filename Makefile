@@ -10,7 +10,7 @@ RUNS ?= 1
 # The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
 SEEDS ?= 1
 WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
-.PHONY: help demo test test-all test-extended test-images test-cluster test-recipes scenarios coverage mutants test-fast test-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster test-upgrade test-recipes scenarios coverage mutants test-fast test-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-failover bench-page pictures docs lint tools verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -34,6 +34,8 @@ WITH :=
 MORE :=
 AT_ONCE :=
 SCENARIOS = --seed='$(SEED)' --only='$(ONLY)' --with='$(WITH)' $(MORE:%=--more=%) $(AT_ONCE:%=--at-once=%)
+# The release that `make test-upgrade` starts with: 0.2.0.
+FROM := d57fbae
 # The tools from PyPI that `make test-recipes` installs. It skips the trials of a tool that is not installed.
 TOOLS := $(basename $(notdir $(wildcard tests/recipes/requirements/*.txt)))
 ON_CLUSTER = $(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --context='$(E2E_CONTEXT)' --load='$(E2E_LOAD)'
@@ -72,6 +74,9 @@ test-images: $(VENV)/.all tools ## build packages, chart and images, and run the
 
 test-cluster: $(VENV)/.all tools ## build the images and run tests/e2e on a throwaway cluster; PYTEST_ARGS='-m core' for the core
 	$(ON_CLUSTER) -- $(PYTEST_ARGS)
+
+test-upgrade: $(VENV)/.all tools ## upgrade with Helm from the images of an earlier release, and roll back; FROM=COMMIT for another
+	$(ON_CLUSTER) --release='$(FROM)' -- tests/e2e/test_upgrade.py $(PYTEST_ARGS)
 
 test-recipes: $(VENV)/.all tools $(TOOLS:%=tool-%) ## run docs/recipes with Helm, Airflow, Dagster and Celery on a throwaway cluster
 	$(ON_CLUSTER) -- -o testpaths=tests/recipes $(PYTEST_ARGS)

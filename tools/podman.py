@@ -15,7 +15,7 @@ from tools.stamps import VERSION
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["DOCKERFILE", "OFFICIAL_BASE", "Podman"]
+__all__ = ["DOCKERFILE", "OFFICIAL_BASE", "ROOT", "Podman"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 DOCKERFILE: Final = ROOT / "deploy/images/Dockerfile"
@@ -31,11 +31,11 @@ class Podman:
         self.mounts = list(_settings_of_pip(folder / "pip.conf"))
         self.base = self._base()
 
-    def build(self, file: Path, name: str, *options: str) -> str:
-        """Build an image of the repository and return its digest, which tells whether two are the same."""
+    def build(self, file: Path, name: str, *options: str, context: Path = ROOT) -> str:
+        """Build an image of a checkout and return its digest, which tells whether two are the same."""
         given = [f"--build-arg=BASE={self.base}", f"--build-arg=VERSION={VERSION}", "--timestamp=1700000000"]
         fixed = ["--isolation=chroot", "--pull=never", *self.mounts]
-        done = self.call("build", *fixed, *given, *options, f"--file={file}", f"--tag={name}", str(ROOT))
+        done = self.call("build", *fixed, *given, *options, f"--file={file}", f"--tag={name}", str(context))
         if done.returncode:
             raise RuntimeError(done.stdout + done.stderr)
         return done.stdout.split()[-1]

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tools.binaries import MissingProgramError, find
-from tools.cluster import clusters, images
+from tools.cluster import clusters, images, released
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
@@ -26,6 +26,14 @@ KUBERNETES: Final = "1.34"
 def _cluster(options: argparse.Namespace, folder: Path) -> AbstractContextManager[list[str]]:
     """Choose the cluster, and build the images for it."""
     name = f"konductor-test-{os.getpid()}"
+    if options.release:
+        if for_node := clusters.node_lacks():
+            raise MissingProgramError(
+                f"the test of an upgrade runs on the local node, which needs: {'; '.join(for_node)}"
+            )
+        images.with_podman(folder)
+        both = [*images.ALL, *released.build(options.release, folder)]
+        return clusters.node(name, both, options.kubernetes or KUBERNETES)
     if options.context:
         if options.load:
             if clusters.docker_runs():
@@ -69,11 +77,12 @@ def main() -> int:
     parser.add_argument("--context", default="", help="context of the kubeconfig, of a cluster that tests may change")
     parser.add_argument("--load", default="", help="command that brings an image into that cluster")
     parser.add_argument("--kubernetes", default="", help="version of a throwaway cluster, such as 1.30")
+    parser.add_argument("--release", default="", help="commit of an earlier release, whose images the node gets too")
     parser.add_argument("--module", default="", help="a module to run in place of the tests, such as a benchmark")
     parser.add_argument("pytest", nargs="*", help="arguments of pytest or the module, after --")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the cluster is deleted
-    variables = {"KONDUCTOR_E2E_IMAGE": images.OF_TESTS, "CI": ""}
+    variables = {"KONDUCTOR_E2E_IMAGE": images.OF_TESTS, "KONDUCTOR_E2E_RELEASE": options.release, "CI": ""}
     given = [f"{name}={os.environ.get(name, default)}" for name, default in variables.items()]
     program = [options.module] if options.module else ["pytest", "-o", "testpaths=tests/e2e"]
     pytest = [sys.executable, "-m", *program, *options.pytest]

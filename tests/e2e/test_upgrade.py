@@ -1,0 +1,155 @@
+"""A Helm upgrade from an earlier release's own chart and images, and the rollback: `make test-upgrade`."""
+
+import io
+import json
+import os
+import subprocess
+import zipfile
+
+import pytest
+
+from konductor_webhook.injection.containers import SLIM_IMAGE
+from tests.deploy.rendering import BASE, ROOT
+from tests.docs.blocks import blocks
+from tests.e2e.cluster import SYSTEM, VERSION, install, kubectl, new_namespace, pod
+from tests.e2e.test_admission import annotated, ended, job
+from tests.e2e.test_kinds import konductor
+from tests.support import needs
+from tests.support.servers import until
+
+RELEASE = os.environ.get("KONDUCTOR_E2E_RELEASE", "")
+STAY = "trap exit TERM; sleep 3600 & wait"
+TOKEN = "cat /var/run/konductor/grants/mutex-*/token"
+STEP = {"run": "v1", "acquire_mutex": "staging", "hold_until": "barrier/tested"}
+OBJECTS = ("mutex/queue", "mutex/staging", "semaphore/databases", "semaphore/api")
+
+
+def helm(*arguments):
+    """Run Helm, and wait until only the pods of its revision are left."""
+    subprocess.run([needs.program("helm"), *map(str, arguments), "--namespace", SYSTEM, "--wait"], check=True)
+    path = "jsonpath={.items[*].metadata.deletionTimestamp}"
+    until(lambda: not kubectl("-n", SYSTEM, "get", "pods", "-o", path), "the former pods have ended", timeout=120)
+
+
+def upgrade():
+    helm("upgrade", "konductor", ROOT / "deploy/chart", "--reset-then-reuse-values", f"--set=image.tag={VERSION}")
+
+
+@pytest.fixture
+def namespace(tmp_path):
+    """Yield a namespace of the earlier release's installation."""
+    if not RELEASE:
+        needs.skip("the images of an earlier release", "make test-upgrade")
+    archive = subprocess.check_output(["git", "-C", ROOT, "archive", "--format=zip", RELEASE, "deploy/chart"])
+    zipfile.ZipFile(io.BytesIO(archive)).extractall(tmp_path)
+    kubectl("delete", "-k", str(BASE))
+    try:
+        helm(
+            "install", "konductor", tmp_path / "deploy/chart", "--create-namespace", f"--set-string=image.tag={RELEASE}"
+        )
+        with new_namespace() as made:
+            yield made
+    finally:
+        subprocess.run([needs.program("helm"), "uninstall", "konductor", "-n", SYSTEM], check=False)
+        kubectl("delete", "-k", str(BASE), "--ignore-not-found")
+        install()
+
+
+def released_koncli(namespace, *arguments):
+    """Run the koncli of the earlier release, and return what it prints."""
+    manifest = pod(name := f"koncli-{os.urandom(3).hex()}", "", image=f"{SLIM_IMAGE}:{RELEASE}")
+    manifest["spec"]["containers"][0]["command"] = ["koncli", *arguments]
+    namespace.apply(manifest)
+    ended(namespace, name)
+    return namespace("logs", name)
+
+
+def leases_and_queues(namespace):
+    """Return who holds and who waits, as Redis has it."""
+    state = {}
+    for name in OBJECTS:
+        kind, _, name_alone = name.partition("/")
+        status = json.loads(released_koncli(namespace, kind, "status", name_alone, "-o", "json"))
+        holders = status.get("holders") or ([status] if status.get("holder") else [])
+        state[name] = {
+            "holders": [(lease["holder"], lease["token"], lease.get("slots")) for lease in holders],
+            "waiters": [waiter["holder"] for waiter in status["waiters"]],
+            "paused": (status.get("paused") or {}).get("reason"),
+        }
+    return state
+
+
+def queue_up(namespace, name, count, **annotations):
+    """Add a waiter to the mutex `queue`, and return the image that the webhook has given it."""
+    namespace.apply(annotated(name, TOKEN, acquire_mutex="queue", **annotations))
+    namespace.until_status("mutex/queue", {"waiting": count})
+    return namespace.get(f"pod/{name}")["spec"]["initContainers"][0]["image"]
+
+
+def begin_work(namespace):
+    """Leave a holder with two waiters, a hold between its steps, a taken slot, and a pause."""
+    namespace.apply(
+        konductor("Mutex", "queue"),
+        konductor("Mutex", "staging"),
+        konductor("Barrier", "tested", expected=1, keyed=True, timeout="1h"),
+        konductor("Semaphore", "databases", slots=["a", "b"]),
+        konductor("Semaphore", "api", permits=1),
+    )
+    namespace.until_status("semaphore/api", {"available": 1})
+    released_koncli(namespace, "semaphore", "pause", "api", "--reason", "maintenance")
+    namespace.apply(
+        annotated("holder", STAY, acquire_mutex="queue"),
+        annotated("user", STAY, acquire_semaphore="databases"),
+        annotated("caller", "true", acquire_semaphore="api"),
+        job("deploy", annotated("deploy", TOKEN, **STEP)),
+    )
+    namespace("wait", "--for=condition=Ready", "pod/holder", "pod/user", "--timeout=120s")
+    namespace("wait", "--for=condition=Complete", "job/deploy", "--timeout=120s")
+    namespace.apply(annotated("rival", TOKEN, acquire_mutex="staging"))
+    assert queue_up(namespace, "first", 1).endswith(RELEASE)
+    queue_up(namespace, "second", 2, wait_mode="schedule")
+    for name in ("mutex/staging", "semaphore/api"):
+        namespace.until_status(name, {"waiting": 1})
+
+
+def token(namespace, name):
+    return int(namespace("logs", name, "-c", "main"))
+
+
+@pytest.mark.timeout(1200)
+def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_order_of_waiters(namespace, tmp_path):
+    begin_work(namespace)
+    state = leases_and_queues(namespace)
+    assert state["mutex/staging"]["holders"] == [("barrier/tested/v1", token(namespace, "job/deploy"), None)]
+    assert [slots for *_, slots in state["semaphore/databases"]["holders"]] == [["a"]]
+    assert (state["semaphore/api"]["paused"], state["mutex/queue"]["waiters"]) == ("maintenance", ["first", "second"])
+
+    upgrade()
+    assert queue_up(namespace, "third", 3).endswith(VERSION)
+    state["mutex/queue"]["waiters"].append("third")
+    assert leases_and_queues(namespace) == state
+    namespace.apply(job("migrate", annotated("migrate", TOKEN, **STEP)))
+    namespace("wait", "--for=condition=Complete", "job/migrate", "--timeout=120s")
+    assert token(namespace, "job/migrate") == token(namespace, "job/deploy")
+
+    namespace("patch", "mutex/queue", "--type=merge", "-p", '{"spec": {"maxHold": "2h"}}')
+    (save,) = (block.text for block in blocks("docs/operations.md") if block.text.strip().endswith("> objects.yaml"))
+    subprocess.run(["sh", "-ec", save], cwd=tmp_path, check=True)
+    namespace("patch", "mutex/queue", "--type=merge", "-p", '{"spec": {"maxHold": null}}')
+    helm("rollback", "konductor")
+    assert queue_up(namespace, "fourth", 4).endswith(RELEASE)
+    state["mutex/queue"]["waiters"].append("fourth")
+    assert leases_and_queues(namespace) == state
+
+    namespace.apply(job("test", annotated("test", TOKEN, arrive_barrier="tested", **STEP)))
+    namespace("delete", "pod/holder")
+    released_koncli(namespace, "semaphore", "resume", "api")
+    ended(namespace, "first", "second", "third", "fourth", "rival", "caller")
+    tokens = [token(namespace, name) for name in ("first", "second", "third", "fourth")]
+    assert tokens == sorted(set(tokens))
+    assert token(namespace, "job/deploy") == token(namespace, "job/test") < token(namespace, "rival")
+
+    upgrade()
+    kubectl("apply", "-f", str(tmp_path / "objects.yaml"))
+    assert namespace.get("mutex/queue")["spec"]["maxHold"] == "2h"
+    assert leases_and_queues(namespace)["semaphore/databases"] == state["semaphore/databases"]

@@ -1,0 +1,32 @@
+"""The images of an earlier release, built from its own commit, for the test of an upgrade."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tomllib
+from typing import TYPE_CHECKING
+
+from tools.cluster.clusters import run
+from tools.podman import DOCKERFILE, ROOT, Podman
+from tools.stamps import REGISTRY
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+__all__ = ["build"]
+
+
+def build(commit: str, folder: Path) -> list[str]:
+    """Build the images that the chart uses, in podman, and return their names. Their tag is `commit`."""
+    clone = folder / "released"
+    run("git", "clone", "--quiet", "--no-checkout", ROOT, clone)
+    run("git", "-C", clone, "checkout", "--quiet", "--detach", commit)
+    subprocess.run([sys.executable, "-m", "tools.dist", "packages"], cwd=clone, check=True)
+    version = tomllib.loads((clone / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
+    podman, names = Podman(folder), []
+    for target in ("konductor-slim", "konductor"):
+        names.append(f"{REGISTRY}/{target}:{commit}")
+        options = (f"--target={target}", f"--build-arg=VERSION={version}")
+        podman.build(clone / DOCKERFILE.relative_to(ROOT), names[-1], *options, context=clone)
+    return names
