@@ -74,7 +74,7 @@ def leases_and_queues(namespace):
         state[name] = {
             "holders": [(lease["holder"], lease["token"], lease.get("slots")) for lease in holders],
             "waiters": [waiter["holder"] for waiter in status["waiters"]],
-            "paused": (status.get("paused") or {}).get("reason"),
+            "pauses": [pause["reason"] for pause in status.get("pauses", ())],
         }
     return state
 
@@ -122,7 +122,7 @@ def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_or
     state = leases_and_queues(namespace)
     assert state["mutex/staging"]["holders"] == [("barrier/tested/v1", token(namespace, "job/deploy"), None)]
     assert [slots for *_, slots in state["semaphore/databases"]["holders"]] == [["a"]]
-    assert (state["semaphore/api"]["paused"], state["mutex/queue"]["waiters"]) == ("maintenance", ["first", "second"])
+    assert (state["semaphore/api"]["pauses"], state["mutex/queue"]["waiters"]) == (["maintenance"], ["first", "second"])
 
     upgrade()
     assert queue_up(namespace, "third", 3).endswith(VERSION)
