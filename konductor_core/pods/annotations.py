@@ -181,8 +181,8 @@ class Annotation(StrEnum):
         "a duration",
         (
             "Timeout of the acquire, after which a pod with `restartPolicy: Never` fails; any other pod queues again. "
-            "By default it has no timeout. With `0` the pod tries once. A pod that waits unscheduled does not fail, "
-            "even that of a CronJob: it gets an Event, and waits on."
+            "By default it has no timeout. The exit code is 3; with `0` the pod tries once, and it is 4. A pod that "
+            "waits unscheduled does not fail, even that of a CronJob: it gets an Event, and waits on."
         ),
         "10m",
     )
