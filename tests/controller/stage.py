@@ -9,7 +9,6 @@ import signal
 from typing import TYPE_CHECKING, Any, Self
 
 import aiohttp
-import aiohttp.test_utils
 import kmock
 import kopf
 from kubernetes.aio.client import Configuration
@@ -22,21 +21,13 @@ from konductor_core.settings.config import Settings
 from konductor_core.values.identity import Kind
 from konductor_core.values.installation import ID_NAMESPACE
 from tests.controller.emulation.api import NAMESPACES, Api
+from tests.support.http_servers import AbruptServer
 from tests.support.servers import eventually, free_port
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterator
 
 __all__ = ["Stage", "eventually", "paced"]
-
-
-class _Abrupt(aiohttp.test_utils.RawTestServer):
-    """A server that closes without waiting for its watches."""
-
-    async def close(self) -> None:
-        if self.runner is not None:
-            self.runner._shutdown_timeout = 0.05
-        await super().close()
 
 
 _DESCENDANTS = contextvars.ContextVar("descendants", default=None)
@@ -88,7 +79,7 @@ class Stage:
     async def open_api(self) -> None:
         """Start the API."""
         self._server = contextlib.AsyncExitStack()
-        await self._server.enter_async_context(kmock.Server(self.api, port=self.port, server_cls=_Abrupt))
+        await self._server.enter_async_context(kmock.Server(self.api, port=self.port, server_cls=AbruptServer))
 
     async def close_api(self) -> None:
         """Stop the API and close all connections to it."""

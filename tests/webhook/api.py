@@ -7,17 +7,18 @@ import itertools
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final
 
-import aiohttp.test_utils
-import aiohttp.web
 import kmock
 from kubernetes.aio.client import Configuration
 
 from konductor_core.pods.annotations import SYSTEM_NAMESPACE, WEBHOOK
 from konductor_webhook.kube.cluster import Cluster
 from konductor_webhook.server.configuration import configurations
+from tests.support.http_servers import AbruptServer
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
+
+    import aiohttp.web
 
 
 SECRETS: Final = kmock.resource("", "v1", "secrets")
@@ -27,15 +28,6 @@ CONFIGURATIONS: Final = [
 ]
 
 _SECRET: Final = f"/api/v1/namespaces/{SYSTEM_NAMESPACE}/secrets/{WEBHOOK}"
-
-
-class _Abrupt(aiohttp.test_utils.RawTestServer):
-    """A server that does not wait for connections without requests when it is closed."""
-
-    async def close(self) -> None:
-        if self.runner is not None:
-            self.runner._shutdown_timeout = 0.05
-        await super().close()
 
 
 class Api(kmock.KubernetesEmulator):
@@ -133,7 +125,7 @@ async def cluster_of(api: Api, serving: AsyncExitStack | None = None) -> AsyncIt
     async with AsyncExitStack() as stack:
         serving = stack if serving is None else serving
         await serving.enter_async_context(api)
-        server = await serving.enter_async_context(kmock.Server(api, server_cls=_Abrupt))
+        server = await serving.enter_async_context(kmock.Server(api, server_cls=AbruptServer))
         configuration = Configuration()
         configuration.host = str(server.url).rstrip("/")
         yield await stack.enter_async_context(Cluster(configuration, SYSTEM_NAMESPACE))

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 from aiohttp import web
-from aiohttp.test_utils import RawTestServer
 from kubernetes.aio.client import Configuration
 
 from konductor_core.controller.watches.reflector import NAMESPACES, NamespaceReflectors, Reflector
 from konductor_core.controller.watches.view import Namespace, Table
 from konductor_core.kube_client import KubernetesClient, Scope, rules
 from tests.controller.stage import eventually
+from tests.support.http_servers import AbruptServer
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -64,7 +64,7 @@ class Script:
 async def followed(script: Script) -> AsyncIterator[Table[str, Namespace]]:
     """Yield a table that a reflector keeps like the API of the script."""
     table: Table[str, Namespace] = Table()
-    async with RawTestServer(script.answer) as server:
+    async with AbruptServer(script.answer) as server:
         server.runner._shutdown_timeout = 0.05  # type: ignore[union-attr]  # it waits for watches otherwise
         configuration = Configuration(host=str(server.make_url("")).rstrip("/"))
         async with KubernetesClient(configuration, "tester", rules("list watch", "Namespace"), backoff=()) as client:
