@@ -93,3 +93,13 @@ def test_the_largest_pool_grants_its_last_slot(bench, sem):
     (waiter,) = bench.queue("next")
     sem.resume(slot=names[-1])
     assert (waiter.wait().slots, len(paused(sem))) == ((names[-1],), 255)
+
+
+def test_a_refusal_for_an_overdue_lease_does_not_advise_to_resume_a_slot(bench):
+    sem = bench.semaphore(3, slots=["a", "b", "c"], ttl="1h", max_hold="10s")
+    sem.acquire(holder="hung")
+    sem.pause(slot="c")
+    bench.clock.advance(10_001)
+    with pytest.raises(WouldBlock, match="has exceeded maxHold") as refused:
+        sem.acquire(holder="hung", timeout=0)
+    assert refused.value.hint == "wait with a timeout above 0"

@@ -63,10 +63,11 @@ def _denial(request: AcquireRequest, reply: Reply) -> KonductorError:
     if reply.paused:
         held = f"{reply.paused}, {reply.waiting} waiting"
     error = WouldBlock(f"{name} would block: {held}")
+    is_behind_itself = reply.predecessor or reply.overdue or reply.own_hold  # a further slot would not help
     if reply.retry_after_ms >= 0:
         error.retry_after = reply.retry_after_ms / 1000
         error.retry_hint = f"try again in {durations.about(reply.retry_after_ms)}"
-    elif reply.pause or (reply.slot_pauses and reply.in_use < reply.permits):
+    elif reply.pause or (reply.slot_pauses and reply.in_use < reply.permits and not is_behind_itself):
         error.retry_hint = f"try again after {_resume_command(request, reply)}"
     error.hint = ", or ".join(filter(None, (error.retry_hint, "wait with a timeout above 0")))
     return error
