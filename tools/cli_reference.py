@@ -160,7 +160,9 @@ def _usage(context: click.Context) -> str:
         if isinstance(param, click.Argument):
             word = _word(param)
             word = word if param.required or word.startswith("[") else f"[{word}]"
-            words.append(word + ("..." if param.nargs != 1 else ""))
+            # `KIND NAME` is two words, but one object: a metavar says itself whether it repeats.
+            repeats = param.metavar.endswith("...") if param.metavar else param.nargs != 1
+            words.append(word + ("..." if repeats else ""))
     if isinstance(context.command, click.Group):
         words.append("COMMAND")
     return " ".join(["[OPTIONS]", *words])

@@ -59,7 +59,7 @@ def parse_one(words: Sequence[str], namespace: str) -> ObjectRef:
     """Return the one object of `barrier x` or `barrier/x`. Raises `InvalidInput`."""
     targets = parse_targets(words, namespace)
     if len(targets) != 1 or not targets[0].name:
-        raise InvalidInput("name exactly one object", hint="write it like barrier/extract-complete")
+        raise InvalidInput("name exactly one object", hint="write it like semaphore/load-concurrency")
     return targets[0]
 
 

@@ -35,8 +35,7 @@ def history(app: App, words: tuple[str, ...], since: str | None) -> None:
 
     Redis keeps about 250 leases of an object, and fewer if requests had to wait. A keyed object keeps about 1,000 for
     all its keys, expired ones included, until it is unused for a week. The last line says where the history is cut
-    off. A time that is not recorded is shown as `?`, and left out of the summary. Leases of keys are missing if a
-    client of 0.2.0 or earlier has taken them.
+    off. A time that is not recorded is shown as `?`, and left out of the summary.
 
     Jobs and runs are known for pods, in a cluster or a local run: the present ones and the last 1,000 of a namespace.
     """

@@ -75,7 +75,7 @@ def create(
 @click.option(
     "--wait-for-update",
     is_flag=True,
-    help="Has no effect, accepted for older scripts: an arrival always counts at once.",
+    help="Has no effect: an arrival always counts at once.",
 )
 @click.pass_obj
 def arrive(

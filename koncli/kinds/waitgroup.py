@@ -49,7 +49,7 @@ _member_options = combined(
     "--ttl",
     type=DURATION,
     metavar="DURATION",
-    help="Has no effect, accepted for older scripts: a wait group exists until it is deleted.",
+    help="Has no effect: a wait group exists until it is deleted.",
 )
 @on_failure_option
 @keying_options

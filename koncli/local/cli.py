@@ -58,7 +58,9 @@ _PASSED_ON = ("KONDUCTOR_REDIS_USERNAME", "KONDUCTOR_REDIS_PASSWORD", "KONDUCTOR
 @click.option("--keep", is_flag=True, help="Keep the volumes and, on an external Redis, the objects.")
 @click.option("--use-existing", is_flag=True, help="Use and change objects that the Redis of --redis-url has already.")
 @click.option(
-    "--stay", is_flag=True, help="Leave the server and unfinished pods running until Ctrl-C, also after a failure."
+    "--stay",
+    is_flag=True,
+    help="Leave the embedded server and unfinished pods running until Ctrl-C, also after a failure or --timeout.",
 )
 @click.option("--ui", is_flag=True, help="Show the run in the browser, and stay like --stay for questions afterwards.")
 @click.option(
