@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "CLOSED",
+    "ENDED",
     "IO_ERRORS",
     "NoMasterError",
     "TooLongError",
@@ -42,6 +43,8 @@ __all__ = [
 
 CLOSED: Final = "closed by this process"
 """The text of errors that a closed client raises."""
+ENDED: Final = "the client has ended this connection"
+"""The text of errors of a single connection, such as one to a former master. Another one may work."""
 IO_ERRORS: Final = (RedisError, OSError, ValueError, IndexError)
 """What redis-py's connections raise; the last in place of an `OSError` without arguments."""
 KEYS_LIMIT: Final = 10_000

@@ -133,6 +133,29 @@ def test_a_closed_client_says_so_even_if_it_never_connected(scheme: str) -> None
         k.semaphore("one").status()
 
 
+def end_connections(server) -> None:
+    """End the connections between two commands, as the news of another master does to those in use."""
+    for connection in server.pool._connections():
+        connection.shut_down()
+
+
+def test_a_call_is_repeated_if_the_client_has_ended_its_connection_before_it(any_server: Server) -> None:
+    with Konductor(any_server.url, namespace="races") as k:
+        k.mutex("ended").define()
+        end_connections(k.driver.servers.owner(""))
+        assert k.mutex("ended").status().phase == "Unlocked"
+
+
+def test_so_is_a_call_of_a_task(any_server: Server) -> None:
+    async def call() -> str:
+        async with AsyncKonductor(any_server.url, namespace="races") as k:
+            await k.mutex("ended").define()
+            end_connections(await k.driver.servers.owner(""))
+            return (await k.mutex("ended").status()).phase
+
+    assert asyncio.run(call()) == "Unlocked"
+
+
 def test_a_nudge_that_names_no_object_is_left_out(any_server: Server) -> None:
     with any_server.client() as client, Konductor(any_server.url, namespace="races") as k:
         nudges = k.nudges(interval=5)

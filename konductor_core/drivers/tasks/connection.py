@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import redis.asyncio
 
-from konductor_core.drivers.failures import CLOSED, IO_ERRORS, TooLongError, normalized
+from konductor_core.drivers.failures import ENDED, IO_ERRORS, TooLongError, normalized
 from konductor_core.drivers.options import certified_name, packed
 from konductor_core.drivers.tasks.runtime import at_most
 from konductor_core.drivers.topology.pools import Pooled
@@ -110,7 +110,7 @@ class AsyncConnection(Pooled):
     async def send(self, command: Words) -> None:
         """Send a command. This suspends the task only if the connection is broken or clogged."""
         if self._ended:
-            raise redis.ConnectionError(CLOSED)
+            raise redis.ConnectionError(ENDED)
         try:
             await self._redis.send_packed_command(packed(self._redis, command), check_health=False)
         except redis.RedisError as error:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import redis
 from redis._parsers import _RESP3Parser
 
-from konductor_core.drivers.failures import CLOSED, IO_ERRORS, is_full, is_lost, no_answer, normalized
+from konductor_core.drivers.failures import ENDED, IO_ERRORS, is_full, is_lost, no_answer, normalized
 from konductor_core.drivers.options import certified_name, packed
 from konductor_core.drivers.topology.pools import Pooled
 from konductor_core.values.interruptions import tolerate
@@ -104,7 +104,7 @@ class Connection(Pooled):
     def send(self, command: Words, seconds: float | None = None) -> None:
         """Send a command. That takes up to `seconds` if it is long and the server does not read."""
         if self._ended:
-            raise redis.ConnectionError(CLOSED)
+            raise redis.ConnectionError(ENDED)
         data = packed(self._redis, command)
         try:
             if seconds != self._timeout:
