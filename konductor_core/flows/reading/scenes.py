@@ -98,10 +98,12 @@ class NamespaceSnapshot:
     origins: dict[str, Origin] = field(default_factory=dict)
 
 
-def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[NamespaceSnapshot]:
+def read_scene(
+    namespace: str, first: ObjectRef | None = None, guest_locks: Sequence[ObjectRef] = ()
+) -> Flow[NamespaceSnapshot]:
     """Read the objects of a namespace, and keys that are in use. `first` comes before all others.
 
-    Raises `Unavailable`.
+    `guest_locks` are what a guest's failed work acquires. Raises `Unavailable`.
     """
     found = yield from list_objects(namespace, None)
     found.sort(key=lambda each: first is None or each != (first.kind, first.name))
@@ -114,7 +116,8 @@ def read_scene(namespace: str, first: ObjectRef | None = None) -> Flow[Namespace
             statuses += read
             unread += more
     statuses += yield from _read_idle_keys(statuses, [*_behind_gates(statuses), *behind_holds(statuses)])
-    statuses += yield from _read_idle_keys(statuses, _contested_by_failures(statuses))
+    contested = _contested(statuses, [*_locks_of_failures(statuses), *guest_locks])
+    statuses += yield from _read_idle_keys(statuses, contested)
     awaited = yield from read_awaited(namespace)
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
@@ -141,16 +144,19 @@ def behind_holds(statuses: Iterable[Status]) -> list[ObjectRef]:
     return refs
 
 
-def _contested_by_failures(statuses: Sequence[Status]) -> list[ObjectRef]:
-    """Return the keys of mutexes with `onConflict` that failed work acquires. They decide if it can run again."""
-    latches = [status for status in statuses if isinstance(status, BarrierStatus | WaitGroupStatus)]
-    locks = sorted({lock for latch in latches for failure in latch.failures for lock in failure.locks.split()})
-    refs = []
-    for mutex in statuses:
-        if isinstance(mutex, MutexStatus) and mutex.spec.on_conflict != "Queue" and not mutex.key:
-            prefix = f"{mutex.ref.id}/"
-            refs += [mutex.ref._replace(key=lock.removeprefix(prefix)) for lock in locks if lock.startswith(prefix)]
-    return refs
+def _locks_of_failures(statuses: Iterable[Status]) -> list[ObjectRef]:
+    """Return what failed work acquires, also in shared namespaces."""
+    refs: list[ObjectRef | None] = []
+    for latch in statuses:
+        if isinstance(latch, BarrierStatus | WaitGroupStatus):
+            refs += [named_object(lock, latch.namespace) for each in latch.failures for lock in each.locks.split()]
+    return sorted({ref for ref in refs if ref})
+
+
+def _contested(statuses: Iterable[Status], locks: Iterable[ObjectRef]) -> list[ObjectRef]:
+    """Return the `locks` whose mutex has `onConflict`. They decide if failed work can run again."""
+    mutexes = {each.ref for each in statuses if isinstance(each, MutexStatus) and each.spec.on_conflict != "Queue"}
+    return [ref for ref in locks if ref.parent in mutexes]
 
 
 def _read_idle_keys(statuses: Sequence[Status], named: list[ObjectRef]) -> Flow[list[Status]]:
@@ -184,7 +190,7 @@ def _pods_in_the_way(statuses: Iterable[Status]) -> list[str]:
 def read_with_hosts(namespace: str, what: str = "") -> Flow[NamespaceSnapshot]:
     """Read a namespace and its hosts. `what` may name an object that comes first. Raises `Unavailable`."""
     scene = yield from read_scene(namespace, named_object(what, namespace))
-    shared = yield from read_hosts(namespace, what)
+    shared = yield from read_hosts(namespace, what, _locks_of_failures(scene.statuses))
     idle = yield from _read_idle_keys(scene.statuses, [ref for host in shared for ref in behind_holds(host.statuses)])
     return replace(scene, statuses=(*scene.statuses, *idle), hosts=tuple(shared))
 
@@ -215,15 +221,15 @@ def named_object(what: str, namespace: str) -> ObjectRef | None:
         return None
 
 
-def read_hosts(guest: str, what: str = "") -> Flow[list[NamespaceSnapshot]]:
+def read_hosts(guest: str, what: str = "", locks: Sequence[ObjectRef] = ()) -> Flow[list[NamespaceSnapshot]]:
     """Read the shared namespaces that a guest has access to, except those that Redis refuses this user.
 
-    `what` may name an object that comes first. Raises `Unavailable`.
+    `what` may name an object that comes first. `locks` are those of the guest's failed work. Raises `Unavailable`.
     """
     scenes = []
     for host in (yield from hosts(guest)):
         try:
-            scenes.append((yield from read_scene(host, named_object(what, host))))
+            scenes.append((yield from read_scene(host, named_object(what, host), locks)))
         except Unreadable:  # all its guests write there, and none may keep another from explaining its own namespace
             scenes.append(NamespaceSnapshot(host, (), unread=1))
         except Unavailable as error:
