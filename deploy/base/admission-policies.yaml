@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -44,7 +44,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -135,7 +135,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -159,7 +159,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -195,7 +195,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   failurePolicy: Fail
   matchConditions:
@@ -219,7 +219,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   policyName: konductor-controller-secrets
   validationActions: [Deny]
@@ -232,7 +232,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   policyName: konductor-controller-network
   validationActions: [Deny]
@@ -245,7 +245,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   policyName: konductor-controller-pods
   validationActions: [Deny]
@@ -258,7 +258,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: controller
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   policyName: konductor-tombstones
   validationActions: [Deny]
@@ -271,7 +271,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   policyName: konductor-webhook
   validationActions: [Deny]
@@ -284,7 +284,7 @@ metadata:
     app.kubernetes.io/name: konductor
     app.kubernetes.io/component: webhook
     app.kubernetes.io/part-of: konductor
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   policyName: konductor-webhook-secrets
   validationActions: [Deny]
