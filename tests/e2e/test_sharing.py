@@ -203,10 +203,10 @@ def test_a_guest_acquires_through_its_local_api(places):
 
 
 def test_after_a_restore_only_the_living_guest_keeps_its_lease(places):
-    """Both have one name, and a TTL that outlasts the test."""
+    """Both have one name. Nothing proves any more that the deleted pod was of this cluster, so its lease expires."""
     host, (living, dead, _) = places
-    for team in (living, dead):
-        team.apply(guest(host, "load", STAY, ttl="10m"))
+    for team, ttl in ((living, "10m"), (dead, "20s")):
+        team.apply(guest(host, "load", STAY, ttl=ttl))
         eventually(lambda team=team: running(team, "load"), "it runs")
     before = host.until_status("semaphore/db", {"inUse": 2})["status"]["holders"]
     with without_controller():
@@ -214,6 +214,8 @@ def test_after_a_restore_only_the_living_guest_keeps_its_lease(places):
         lose_everything()
     (after,) = host.until_status("semaphore/db", {"inUse": 1})["status"]["holders"]
     assert [each["token"] for each in before if each["namespace"] == living.name] == [after["token"]]
+    ends = [each for each in history(host, "semaphore/db") if each["type"] in {"expired", "reclaimed"}]
+    assert [(each["type"], each["holder"]) for each in ends] == [("expired", f"@{dead.name}/load")]
     over_the_cap = f"koncli -n {host.name} semaphore acquire db --permits={CAP} --timeout=0 2>&1 || true"
     assert f"1/{CAP} by this namespace" in living.run("more", over_the_cap)
     assert living("exec", "load", "-c", "main", "--", "sh", "-c", "cat /var/run/konductor/grants/*/state") == "held\n"
