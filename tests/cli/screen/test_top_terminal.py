@@ -80,6 +80,8 @@ def test_a_resized_terminal_is_drawn_anew(cli: Cli, shell: Shell) -> None:
     shell.expect("barrier/b08")
     shell.expect("DETAIL")
     shell.resize(50, 12)
+    shell.expect("… 30 more")  # frames of the old size may come first
+    shell.expect("earlier")
     assert "DETAIL" not in shell.expect("… 30 more") + shell.expect("earlier")
     shell.resize(100, 80)
     shell.expect("barrier/b29")
