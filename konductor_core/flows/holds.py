@@ -12,8 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from konductor_core.errors import InvalidInput, NotFound
-from konductor_core.flows.maintenance.upkeep import count_waiter
-from konductor_core.flows.opening.latches import LEAVE
+from konductor_core.flows.maintenance.upkeep import count_waiter, drop_waiter
 from konductor_core.flows.protocol.objects import events
 from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Command, Flow
@@ -190,6 +189,6 @@ def judge_barrier(hold: TendedHold, ref: ObjectRef) -> Flow[Verdict]:
     if hold.is_held:
         request = new_request_id()
         yield from count_waiter(keys, hold.holder, request)
-        yield Call(LEAVE, keys.meta, (f"pod/{request}",))
+        yield from drop_waiter(keys, request)
     last_ms = max(map(legacy.last_held_ms, hold.seen.values()), default=0)
     return "Deleted" if last_ms + hold.memory_ms < status.now_ms else "keep"

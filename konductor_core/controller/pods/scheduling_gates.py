@@ -51,7 +51,7 @@ class _WaitingPod:
     """A pod with Konductor's scheduling gate.
 
     `since_ms` is its creation. `cycles` has the last opened cycle of each barrier at the first check. `reported` has
-    the messages of its Events.
+    the messages of its Events. `counted_at` has the objects that may count it as a waiter.
     """
 
     uid: str
@@ -59,6 +59,7 @@ class _WaitingPod:
     since_ms: int
     cycles: dict[ObjectRef, int] = field(default_factory=dict)
     reported: set[str] = field(default_factory=set)
+    counted_at: set[ObjectRef] = field(default_factory=set)
 
 
 class SchedulingGates:
@@ -82,6 +83,8 @@ class SchedulingGates:
         self._queue = object_queue(self._work, workers=8, spacing=0.02)
         self.permits = PodPermits(view, api, store, notices, self._queue.add, nodes=nodes)
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
+        self._left: dict[ObjectRef, list[_WaitingPod]] = {}
+        """Pods that have stopped waiting since the last check of their name."""
         self._phases: dict[ObjectRef, tuple[str, int | None]] = {}
         for key, pod in view.pods.items.items():
             self._pod_changed(key, None, pod)
@@ -120,9 +123,9 @@ class SchedulingGates:
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         if after is None or SCHEDULING_GATE not in after.gates or not after.is_active:
-            if self._waiting.pop(key, None):
-                self._queue.forget(key)
+            self._end_wait(key)
         elif key not in self._waiting or self._waiting[key].uid != after.uid:
+            self._end_wait(key)
             try:
                 wanted = after.coordination
                 self._waiting[key] = _WaitingPod(after.uid, wanted, after.created_ms)
@@ -131,10 +134,27 @@ class SchedulingGates:
                 return
             self._queue.add(key)
 
+    def _end_wait(self, key: ObjectRef) -> None:
+        pod = self._waiting.pop(key, None)
+        if pod and pod.counted_at:
+            # In the queue this follows a check that is under way, which could count the pod again.
+            self._left.setdefault(key, []).append(pod)
+            self._queue.add(key)
+        elif pod and key not in self._left:
+            self._queue.forget(key)
+
+    async def _drop_waiters(self, key: ObjectRef) -> None:
+        """Try once. After an error, the rest drops out at the end of `WAITER_TTL`."""
+        for pod in self._left.pop(key, ()):
+            for target in pod.counted_at:
+                await self._store.run(upkeep.drop_waiter(keys_of(target), pod.uid))
+
     async def _work(self, key: ObjectRef) -> float | None:
         """Check one pod; return the seconds until the next check, or None."""
+        await self._drop_waiters(key)
         pod = self._waiting.get(key)
         if pod is None:
+            self._queue.forget(key)
             return None
         acquires, state = bool(pod.wanted.acquires), self.permits.state(pod.uid)
         if not acquires or state == Code.ABSENT:  # else the waits had ended before the pod asked
@@ -149,17 +169,17 @@ class SchedulingGates:
     async def _is_open(self, key: ObjectRef, pod: _WaitingPod, wait: Wait) -> bool:
         target = await self._store.resolve(wait.ref(key.namespace), pod.wanted.run)
         latch = await self._store.run(upkeep.latch(keys_of(target)))
-        if latch is None:
-            await self._store.run(upkeep.count_waiter(keys_of(target), key.name, pod.uid))
-            return False
-        if latch.phase == "Failed":
+        if latch is not None and latch.phase == "Failed":
             message = f"{target.id} has failed: {latch.reason}"
             await self._report(key, pod, target, "WaitFailed", message)
             await self._fail(key, pod, "WaitFailed", message)
-        is_open = latch.is_open(pod.since_ms, pod.cycles.setdefault(target, latch.last_cycle))
-        if not is_open:
+        if latch is not None and latch.is_open(pod.since_ms, pod.cycles.setdefault(target, latch.last_cycle)):
+            pod.counted_at.discard(target)  # opening has ended all its waits
+            return True
+        if self._waiting.get(key) is pod:  # else it has ended during this check
+            pod.counted_at.add(target)
             await self._store.run(upkeep.count_waiter(keys_of(target), key.name, pod.uid))
-        return is_open
+        return False
 
     async def _report_late(self, key: ObjectRef, pod: _WaitingPod, closed: list[Wait]) -> float:
         """Report the waits that have passed their timeout; return the seconds until the next check."""

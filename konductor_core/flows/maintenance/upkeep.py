@@ -6,7 +6,7 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.flows.opening import barriers, waitgroups
-from konductor_core.flows.opening.latches import waiter_name
+from konductor_core.flows.opening.latches import LEAVE, waiter_name
 from konductor_core.flows.protocol.records import to_words
 from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.flows.protocol.unreadable import reads
@@ -39,6 +39,7 @@ __all__ = [
     "changed",
     "clean",
     "count_waiter",
+    "drop_waiter",
     "epoch_of",
     "expect",
     "has_arrived",
@@ -229,6 +230,11 @@ def count_waiter(keys: ObjectKeys, pod: str, uid: str) -> Flow[None]:
     arguments: dict[Kind, tuple[str | int, ...]] = {Kind.BARRIER: ("", 0, ""), Kind.WAITGROUP: (0, 0)}
     more = (*arguments.get(keys.kind, ()), waiter_name(pod, pod))
     yield Call(FUNCTIONS[f"{keys.kind.key}_wait"], keys.meta, (f"pod/{uid}", *more))
+
+
+def drop_waiter(keys: ObjectKeys, uid: str) -> Flow[None]:
+    """Undo `count_waiter`."""
+    yield Call(LEAVE, keys.meta, (f"pod/{uid}",))
 
 
 def has_arrived(keys: ObjectKeys, arrival: str) -> Flow[bool]:

@@ -73,6 +73,29 @@ async def test_an_unscheduled_pod_counts_as_waiting(any_server: Server, kind: Ki
         explained = await stage.konductor.explain("p")
         assert explained.waiting
         assert explained.summary.startswith(f"p has waited for {kind.key}/x for ")
+        await pods.delete(stage, "p")
+        await stage.shown("x", kind, **{"listening" if kind is Kind.ONCE else "waiting": 0})
+
+
+@pytest.mark.parametrize("end", ["failed", "replaced"])
+async def test_an_unscheduled_pod_that_has_ended_leaves_the_waiters_of_all_its_objects(
+    any_server: Server, end: str
+) -> None:
+    async with Stage(any_server.url) as stage, stage.controller():
+        for name in ("a", "b", "c"):
+            await stage.konductor.barrier(name).define(1)
+        await gated(stage, "other", "a")
+        await gated(stage, "p", "a, b")
+        await stage.shown("a", waiting=2)
+        await stage.shown("b", waiting=1)
+        if end == "failed":
+            await pods.end(stage, "p", "Failed")
+        else:
+            await pods.delete(stage, "p")
+            await gated(stage, "p", "c")
+            await stage.shown("c", waiting=1)
+        await stage.shown("a", waiting=1)
+        await stage.shown("b", waiting=0)
 
 
 @pytest.mark.parametrize("kind", ["waitgroup", "once"])
