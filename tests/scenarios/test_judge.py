@@ -1,15 +1,16 @@
 """The judge of `make scenarios` is independent of Konductor, and excuses only what is known."""
 
 import re
+from types import SimpleNamespace
 
 import pytest
 
 from tests.deploy.rendering import ROOT
 from tests.e2e.scenarios import known_faults
-from tests.e2e.scenarios.causes import Planted
+from tests.e2e.scenarios.causes import Planted, beside_losers
 from tests.e2e.scenarios.metrics import alerts_met
 from tests.e2e.scenarios.scenario import Scenario, parse
-from tests.e2e.scenarios.timeline import Finding, Timeline
+from tests.e2e.scenarios.timeline import Deleted, Finding, Rest, Submission, Superseded, Timeline
 from tests.e2e.scenarios.verdicts import Verdict
 
 SOURCE = "".join(path.read_text() for path in (ROOT / "tests/e2e/scenarios").glob("*.py"))
@@ -60,6 +61,17 @@ def test_a_known_fault_excuses_its_own_findings_and_must_show_in_its_example(mon
 def test_a_cause_must_have_the_planted_type_and_name(kind, text, command, is_named):
     cause = {"type": kind, "text": text, "remedies": [{"command": command}]}
     assert Planted("failure", "deploy-v2", ("failed",)).is_named_by(cause) == is_named
+
+
+@pytest.mark.parametrize(
+    "was_queued, has_lost, may_need_action", [(True, False, True), (True, True, False), (False, False, False)]
+)
+def test_a_deleted_waiter_may_need_action_unless_it_has_lost(was_queued, has_lost, may_need_action):
+    stage = SimpleNamespace(scenario=Scenario(parse("lock=Replace")), timeline=Timeline())
+    test = Submission(stage.scenario.test, "uid")
+    stage.timeline.facts = [Rest(queued=[test] * was_queued), Deleted(test), *[Superseded(test)] * has_lost]
+    cause = {"type": "failed", "text": "Job test-v2 failed: job/test-v2 was deleted", "remedies": []}
+    assert any(plant.is_named_by(cause) for plant in beside_losers(stage)) == may_need_action
 
 
 @pytest.mark.extended

@@ -20,6 +20,9 @@ class Story:
         self.jobs[name] = timeline.Submission(self.steps[name], name, bool(by_repair))
         return self.jobs[name]
 
+    def admit(self, name):
+        return timeline.Admitted(self.jobs[name])
+
     def start(self, pod, slots=""):
         name, _, number = pod.partition(".")
         index = number[:1] if self.scenario["work"] == "indexed" else "-"
@@ -142,6 +145,10 @@ OPEN = "barrier/deployed/v2"
         ("lock=Replace hold=barrier", "supersede deploy; reset; create deploy; start deploy", ""),
         ("lock=Replace hold=barrier", "supersede deploy; reset; create deploy; supersede deploy", "newest-dropped"),
         ("lock=KeepNewest", "supersede v3", "newest-dropped"),
+        ("lock=KeepNewest work=tool", f"{RIVAL}; admit deploy; start deploy", ""),
+        ("lock=KeepNewest work=tool", "admit deploy; supersede v3", ""),
+        ("lock=KeepNewest work=tool", "admit deploy; supersede deploy", "newest-dropped"),
+        ("lock=KeepNewest work=tool hold=barrier", "admit test; supersede v3", "newest-dropped"),
         ("lock=KeepNewest", f"{RIVAL}; start deploy", "older-runs-last"),
         ("lock=KeepNewest", f"{RIVAL}; create deploy; start deploy", ""),
         ("lock=Skip", "supersede deploy; supersede test; supersede v3", "newest-dropped"),

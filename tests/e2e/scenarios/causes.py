@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from tests.e2e.scenarios import pods
 from tests.e2e.scenarios.steps import RUN
-from tests.e2e.scenarios.timeline import Ended, Rest, Revoked, Superseded
+from tests.e2e.scenarios.timeline import Deleted, Ended, Rest, Revoked, Superseded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -99,17 +99,20 @@ def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
 def beside_losers(stage: Stage) -> Iterator[Planted]:
     """Yield the real failures of a run whose hold or other step is superseded. They may still need action."""
     scenario = stage.scenario
-    losers, over = set(), set()
+    losers, deleted_waiters, rest = set(), set(), Rest()
     for fact in stage.timeline.facts:
         if isinstance(fact, Rest):
-            over = fact.over
-        elif isinstance(fact, Superseded) and fact.submission not in over:  # else only its idle hold has lost
+            rest = fact
+        elif isinstance(fact, Superseded) and fact.submission not in rest.over:  # else only its idle hold has lost
             losers.add(fact.submission)
+        elif isinstance(fact, Deleted) and fact.submission in rest.queued:
+            deleted_waiters.add(fact.submission)
     if scenario["event"] == "barrier-failed":
         yield Planted("barrier", "too late")
-    for end in stage.timeline.of(Ended):
-        if end.attempt.submission not in losers and (end.code != 0 or end.attempt in stage.apps.signalled):
-            yield Planted("failure", rf"^(?![^;]*[sS]uperseded).*{end.attempt.step.name}", (*_FAILED, "retry"))
+    ends = stage.timeline.of(Ended)
+    interrupted = {end.attempt.submission for end in ends if end.code != 0 or end.attempt in stage.apps.signalled}
+    for submission in (interrupted | deleted_waiters) - losers:
+        yield Planted("failure", rf"^(?![^;]*[sS]uperseded).*{submission.step.name}", (*_FAILED, "retry"))
 
 
 def _of_step(stage: Stage, submission: Submission) -> Iterator[Planted]:

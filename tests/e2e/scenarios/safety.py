@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 
 from tests.e2e.scenarios.steps import RUN
 from tests.e2e.scenarios.timeline import (
+    Admitted,
     Attempt,
+    Deleted,
     Ended,
     Finding,
     Interference,
@@ -299,6 +301,10 @@ class Conflicts:
                     self.repeats.add(state.competitor[fact])
                 if fact.by_repair or state.competitor[fact] is fact:
                     self._by_age.append(fact)
+            # A task is as new as its first pod; see "What competes" in docs/holds.md.
+            case Admitted(submission) if submission in self._by_age:
+                self._by_age.remove(submission)
+                self._by_age.append(submission)
             case Rest() if state.scenario.on_conflict == "Skip":
                 holders = {state.competitor[attempt.submission] for attempt in state.holding}
                 if holders:
@@ -378,7 +384,7 @@ class Peace:
 
     def check(self, fact: object) -> Iterator[Finding]:
         match fact:
-            case Interference() | Suspended() | Ended(code=1):
+            case Interference() | Deleted() | Suspended() | Ended(code=1):
                 self._is_well = False
             # Kubernetes stops the pods of a Job that has failed because one of them was superseded.
             case Signalled(attempt) if attempt.step.width == 1 or self._scenario.on_conflict == "Queue":

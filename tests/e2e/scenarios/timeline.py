@@ -33,6 +33,16 @@ class Submission:
         return f"{self.step.name} is created{' by a repair' if self.by_repair else ''}"
 
 
+@dataclass
+class Admitted:
+    """A quota had refused the first pod of a task, and its tool has now created it."""
+
+    submission: Submission
+
+    def __str__(self) -> str:
+        return f"the quota admits the first pod of {self.submission.step.name}"
+
+
 @dataclass(eq=False)
 class Attempt:
     """An app has started. `index` is `-` in a Job without indexes."""
@@ -85,6 +95,14 @@ class Interference:
 
     def __str__(self) -> str:
         return f"user {self.text}"
+
+
+@dataclass
+class Deleted:
+    submission: Submission
+
+    def __str__(self) -> str:
+        return f"user deletes {self.submission.step.name}"
 
 
 @dataclass

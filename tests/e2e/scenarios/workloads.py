@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 from tests.e2e.cluster import PATIENCE
 from tests.e2e.generated_jobs import jobs
 from tests.e2e.scenarios import pods
-from tests.e2e.scenarios.timeline import Interference, Submission
+from tests.e2e.scenarios.timeline import Admitted, Deleted, Submission
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document
@@ -37,7 +37,7 @@ class Jobs:
 
     async def delete(self, submission: Submission) -> None:
         stage = self._stage
-        stage.record(Interference(f"deletes {submission.step.name}"))
+        stage.record(Deleted(submission))
         await stage.api.request("DELETE", "Job", submission.step.name, {"propagationPolicy": "Background"})
         assert await stage.until(lambda: self.outcome(submission) == "deleted")
 
@@ -90,15 +90,17 @@ class Tool:
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
         self._outcomes: dict[Submission, Outcome] = {}
+        self._refused: set[Submission] = set()
 
     async def submit(self, step: Step, *, by_repair: bool = False) -> None:
         submission = Submission(step, f"{step.name}-task{len(self._outcomes)}", by_repair)
         self._outcomes[submission] = "active"
         self._stage.record(submission)
-        await self._advance(submission)
+        if not await self._advance(submission):
+            self._refused.add(submission)
 
     async def delete(self, submission: Submission) -> None:
-        self._stage.record(Interference(f"deletes {submission.step.name}"))
+        self._stage.record(Deleted(submission))
         self._outcomes[submission] = "deleted"
         for pod in self._stage.pods_of(submission):
             await self._stage.api.request("DELETE", "Pod", pods.name(pod))
@@ -140,6 +142,8 @@ class Tool:
         if self._outcomes[submission] == "active":
             if stage.scenario["room"] == "quota" and stage.scenario.is_large(step):
                 await self._await_quota()
+            if submission in self._refused and not tries:
+                stage.record(Admitted(submission))
             await stage.create(stage.manifests.task(step, submission.id, len(tries) + 1))
         return True
 
