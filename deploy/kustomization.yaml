@@ -27,6 +27,6 @@ configMapGenerator:
   namespace: konductor-system
   behavior: merge
   files:
-  - library.lua=chart/files/functions.lua
+  - chart/files/functions.lua.gz.b64
   options:
     disableNameSuffixHash: true

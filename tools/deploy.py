@@ -27,6 +27,7 @@ from konductor_core.storage import acl
 from konductor_webhook.server.configuration import configurations
 from tools.binaries import find
 from tools.dashboard import dashboard
+from tools.lua_library import PACKED
 from tools.stamps import stamped
 from tools.values_schema import values_schema
 
@@ -59,7 +60,7 @@ def manifests() -> dict[str, str]:
     files["files/redis/controller.acl"] = " ".join(acl.controller(bundled=True)) + "\n"
     files["templates/webhook-configuration.yaml"] = _webhook_configurations()
     files["values.schema.json"] = values_schema((CHART / "values.yaml").read_text(encoding="utf-8"))
-    base = _base({**files, "files/functions.lua": ""})
+    base = _base({**files, PACKED: ""})
     return {
         **{f"deploy/chart/{name}": text for name, text in files.items()},
         **{f"deploy/crds/{name}": text for name, text in definitions.items()},
@@ -135,7 +136,7 @@ def _kustomization(definitions: list[str], base: list[str]) -> str:
         "name": "konductor-functions",
         "namespace": NAMESPACE,
         "behavior": "merge",
-        "files": ["library.lua=chart/files/functions.lua"],
+        "files": [f"chart/{PACKED}"],
         "options": {"disableNameSuffixHash": True},
     }
     document = {

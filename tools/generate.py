@@ -3,7 +3,8 @@
     docs/cli.md    every command of koncli, its arguments and options
     docs/annotations.md    every annotation, from where it is declared
     docs/reference/, deploy/schemas/    the Python API, resources, values, variables and metrics; see tools/reference/
-    deploy/chart/files/functions.lua    the library of Redis Functions, for the chart, kustomize and the wheel
+    konductor_core/storage/functions.lua    the library of Redis Functions
+    deploy/chart/files/functions.lua.gz.b64    its compressed copy, for the chart and kustomize
     konductor_core/storage/library.py    its name and operations
     konductor_core/check/koncli_options.py    what `koncli check` must know to read a call of koncli
     …/_sync/       the drivers, the handles and the keeper's ledger for threads; see tools/unasync.py

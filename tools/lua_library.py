@@ -14,9 +14,13 @@ and each client calls the functions it was built with.
 
 from __future__ import annotations
 
+import base64
+import gzip
 import hashlib
 import re
 import textwrap
+import zlib
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -29,7 +33,7 @@ from konductor_core.values import durations
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["FILES", "OPERATIONS", "build", "library_files"]
+__all__ = ["FILES", "OPERATIONS", "PACKED", "build", "library_files", "pack", "unpack"]
 
 LUA: Final = Path(__file__).resolve().parent.parent / "lua"
 FILES: Final = {
@@ -40,6 +44,8 @@ FILES: Final = {
 CONTENTS: Final = "library"
 OPERATIONS: Final = tuple(name for name in FILES if "/" not in name and name != CONTENTS)
 """The names of the operations, each of which has a file."""
+PACKED: Final = "files/functions.lua.gz.b64"
+"""The path of the compressed library in the chart."""
 
 _DURATIONS: Final = (
     "BLOCKED_AFTER",
@@ -58,16 +64,7 @@ _IMPORT: Final = re.compile(r"^--@import (\w+): (.+)$", re.MULTILINE)
 _EXPORT: Final = re.compile(r"^--@export (.+)$", re.MULTILINE)
 _CODE: Final = re.compile(rf"\b(?:{'|'.join(Code.__members__)})\b")
 _COMMENT: Final = re.compile(r"^ *(?:--.*)?\n", re.MULTILINE)
-_PADDING: Final = re.compile(
-    r"""('(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*")"""
-    r"""|^ +| -- .*|(?<=,) | (?=[=~<>]?= |[<>+*] )|(?<=[=<>+*]) |(?<!\d) (?=\.\. )|(?<=\.\.) """
-    r"""|(?<=[)\]}']) (?=[a-z])|(?<=[a-z]) (?=['{#])""",
-    re.MULTILINE,
-)
-"""Matches a string, to be kept, or indentation, a comment behind code, or a space beside a comma, operator or bracket.
-
-Those are left out because `kubectl apply` copies the library's ConfigMap into an annotation, which takes 256 KiB.
-"""
+"""Matches empty lines and comment lines. They are left out, so that a reworded comment does not rename the library."""
 _MODULE: Final = '''"""The library of Redis Functions. Written by `make generate`: edit lua/ instead."""
 
 from typing import Final
@@ -82,23 +79,46 @@ SOURCE: Final = read_source()
 
 
 def library_files() -> dict[str, str]:
-    """Return path (from the repository's root) -> text of the library, and of the Python module that names it."""
+    """Return path (from the repository's root) -> text of the library, its compressed copy and its Python module."""
     name, source = build()
     operations = "".join(f'    "{each}",\n' for each in OPERATIONS)
     return {
-        "deploy/chart/files/functions.lua": source,
+        f"deploy/chart/{PACKED}": _repack(source, LUA.parent / "deploy/chart" / PACKED),
+        "konductor_core/storage/functions.lua": source,
         "konductor_core/storage/library.py": _MODULE.format(name=name, operations=operations),
     }
 
 
+def pack(source: str) -> str:
+    """Compress the library for its ConfigMap, which `kubectl apply` copies into an annotation of at most 256 KiB."""
+    return base64.encodebytes(gzip.compress(source.encode(), mtime=0)).decode()
+
+
+def unpack(packed: str) -> str:
+    """Return the library that `pack` has compressed."""
+    return gzip.decompress(base64.b64decode(packed)).decode()
+
+
+def _repack(source: str, path: Path) -> str:
+    """Return the file's text if it has this library, or else compress the library anew.
+
+    Builds of zlib compress the same text to different bytes, so `make verify` would otherwise fail on some machines.
+    """
+    with suppress(OSError, EOFError, ValueError, zlib.error):  # the file is missing or damaged
+        packed = path.read_text(encoding="utf-8")
+        if unpack(packed) == source:
+            return packed
+    return pack(source)
+
+
 def build(files: Mapping[str, str] = FILES) -> tuple[str, str]:
-    """Return the library's name and its text, without comments. Raises `ValueError` for a missing file or export."""
+    """Return the library's name and its text. Raises `ValueError` for a missing file or export."""
     constants = "".join(f"local {name} = {getattr(durations, name)}\n" for name in _DURATIONS)
     exported: dict[tuple[str, str], str] = {}
     code = _INCLUDE.sub(lambda line: _text(files, line[2], exported, is_prelude=line[1] == "prelude"), files[CONTENTS])
     code = code.replace("--@fields\n", _fields())
     code = f"{constants}local lib = {{}}\n{_COMMENT.sub('', code)}"
-    code = _CODE.sub(lambda name: f"'{Code[name[0]]}'", _PADDING.sub(r"\1", code))
+    code = _CODE.sub(lambda name: f"'{Code[name[0]]}'", code)
     name = f"konductor_{hashlib.sha256(code.encode()).hexdigest()[:10]}"
     return name, f"#!lua name={name}\nlocal LIBRARY = '{name}'\n{code}"
 
@@ -123,7 +143,7 @@ def _fields() -> str:
                 if shape_of(stored.field).form in {"integer", "duration", "time"}:
                     numbers.add(name)
         lists.append(f"{group} = {{{', '.join(map(repr, sorted(names)))}}},\n")
-    flags = ", ".join(f"[{name!r}]=true" for name in sorted(numbers))
+    flags = ", ".join(f"[{name!r}] = true" for name in sorted(numbers))
     return f"local FIELDS = {{\n{''.join(lists)}}}\n{_filled(f'local IS_NUMBER = {{{flags}}}')}\n"
 
 

@@ -57,7 +57,7 @@ data:
     . /etc/redis/settings.sh
     until [ "$(cli ping 2> /dev/null)" = PONG ]; do sleep 0.2; done
     sh /etc/redis/ready.sh
-    cli -x FUNCTION LOAD REPLACE < /etc/redis-functions/library.lua || true
+    base64 -d /etc/redis-functions/functions.lua.gz.b64 | gzip -d | cli -x FUNCTION LOAD REPLACE || true
   grace.lua: |
     -- Lets no lease, and no other key of Konductor, end within the next 30 s: holders can renew before a waiter gets their
     -- permits. A lease that ended before the outage has lost its hash, and stays ended. Users may write any type of key.
@@ -202,7 +202,7 @@ spec:
         app.kubernetes.io/component: redis
         app.kubernetes.io/part-of: konductor
       annotations:
-        checksum/config: 881bb01895110e531ac8353628dc521ae9968cdfcd4eb0eee4fe017f9d3c0333
+        checksum/config: f5d5595fbb9115c0922353f890baff2085b48404c100a29d7e09aa5ccfc2e9ca
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
         karpenter.sh/do-not-disrupt: "true"
     spec:

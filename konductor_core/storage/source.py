@@ -1,4 +1,4 @@
-"""Reads the built Lua library: beside this module in the wheel, and in the chart in a checkout."""
+"""Reads the built Lua library, which lies beside this module."""
 # ruff: noqa: PTH118, PTH120 - pathlib is slow to import
 
 import os
@@ -10,8 +10,5 @@ def read_source() -> str:
     """Return the text of the library. The module's loader also reads from a zip file."""
     folder = os.path.dirname(__file__)
     read = __spec__.loader.get_data  # type: ignore[union-attr]  # all loaders of files have it
-    try:
-        data: bytes = read(os.path.join(folder, "functions.lua"))
-    except OSError:
-        data = read(os.path.join(folder, "../../deploy/chart/files/functions.lua"))
+    data: bytes = read(os.path.join(folder, "functions.lua"))
     return data.decode().replace("\r\n", "\n")  # a checkout on Windows may have changed them

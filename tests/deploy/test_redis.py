@@ -15,7 +15,7 @@ from konductor_core import Konductor, Unavailable, WouldBlock
 from konductor_core.certificates.material import Lifetimes, renewed
 from konductor_core.certificates.secret import now
 from konductor_core.storage import acl
-from konductor_core.storage.library import NAME
+from konductor_core.storage.library import NAME, SOURCE
 from tests.deploy.rendering import containers, named, pods, render
 from tests.support.servers import executable, free_port, until, version
 
@@ -49,9 +49,9 @@ class Pod:
         for name in named(render(), "ConfigMap", "konductor-redis")["data"]:
             (data / f"chart-{name}").write_text(self.file(name), encoding="utf-8")
 
-    def file(self, name: str, within: str = "konductor-redis") -> str:
+    def file(self, name: str) -> str:
         """Return a file of the pod, with the paths and ports of this machine."""
-        text: str = named(render("", *self._settings), "ConfigMap", within)["data"][name]
+        text: str = named(render("", *self._settings), "ConfigMap", "konductor-redis")["data"][name]
         return re.sub("|".join(self._paths), lambda found: self._paths[found[0]], text)
 
     def run(self, script: str, password: str) -> int:
@@ -88,7 +88,8 @@ class Pod:
 
     def load_functions(self, password: str) -> None:
         """Run the hook that the kubelet runs after the start."""
-        (self.data / "library.lua").write_text(self.file("library.lua", "konductor-functions"), encoding="utf-8")
+        for name, text in named(render(), "ConfigMap", "konductor-functions")["data"].items():
+            (self.data / name).write_text(text, encoding="utf-8")
         assert self.run("functions.sh", password) == 0
 
     def stop(self) -> None:
@@ -145,7 +146,7 @@ def test_an_older_server_reads_the_volume_after_a_rollback(pod, fresh_server):
     with newer.client(password="first") as admin:
         admin.execute_command("ACL", "SETUSER", "team-a", "on", ">secret", *acl.tenant("team-a"))
         admin.execute_command("ACL", "SAVE")
-        admin.function_load(pod.file("library.lua", "konductor-functions"))
+        admin.function_load(SOURCE)
         with Konductor(f"unix://team-a:secret@{newer.socket}", namespace="team-a") as k:
             k.semaphore("s").define(2)
             tokens = {k.semaphore("s").acquire(ttl="1h").token}

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.extended
 
-STEPS: Final = "STEPS=10000"
+STEPS: Final = "STEPS = 10000"
 MOST_COMMANDS: Final = 3_000
 """With 100 steps in place of 10,000."""
 SPOIL: Final = """
@@ -45,7 +45,7 @@ def short_of_steps(shared_servers: Any) -> Iterator[Bench]:
     made = real_bench(shared_servers.empty("valkey"))
     assert STEPS in SOURCE
     with made.client, made.k:
-        made.client.function_load(SOURCE.replace(STEPS, "STEPS=100"), replace=True)
+        made.client.function_load(SOURCE.replace(STEPS, "STEPS = 100"), replace=True)
         yield made
         made.client.function_load(SOURCE, replace=True)
 

@@ -78,11 +78,11 @@ def test_an_operation_starts_with_what_it_is_for_and_registers_itself(name: str)
 
 def test_the_names_of_reply_codes_are_replaced_by_the_codes() -> None:
     _, source = build(files_of(library="return {NOT_HELD, 'OPENED', OPEN}\n"))
-    assert source.endswith("\nreturn{'not-held','OPENED','open'}\n")
+    assert source.endswith("\nreturn {'not-held', 'OPENED', 'open'}\n")
 
 
 def test_the_durations_of_the_functions_are_those_of_the_library() -> None:
-    found = dict(re.findall(r"^local ([A-Z_]+)=(\d+)$", SOURCE.partition("\nlocal call")[0], re.MULTILINE))
+    found = dict(re.findall(r"^local ([A-Z_]+) = (\d+)$", SOURCE.partition("\nlocal call")[0], re.MULTILINE))
     assert found
     assert found == {name: str(getattr(durations, name)) for name in found}
 
@@ -201,6 +201,11 @@ def test_the_name_changes_with_the_code_and_not_with_comments() -> None:
     one, other, same = (build(files_of(library=f"{text}\n"))[0] for text in ("local a", "local b", "-- a\nlocal a"))
     assert one == same != other
     assert re.fullmatch(r"konductor_[0-9a-f]{10}", one)
+
+
+def test_lines_of_code_are_built_as_they_are_written():
+    code = "if a == 1 then\n  b = {'x -- y', 2 .. c} -- the reason\nend\n"
+    assert build(files_of(library=code))[1].endswith(code)
 
 
 def test_a_missing_file_is_named() -> None:

@@ -13,10 +13,10 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "konductor.metadata" (tuple . "redis" "konductor-functions") | nindent 2 }}
-{{- with .Files.Get "files/functions.lua" }}
+{{- with .Files.Get "files/functions.lua.gz.b64" }}
 data:
-  library.lua: |
-    {{- . | nindent 4 }}
+  functions.lua.gz.b64: |
+    {{- . | trim | nindent 4 }}
 {{- end }}
 ---
 apiVersion: v1

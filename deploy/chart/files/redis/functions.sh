@@ -2,4 +2,4 @@
 . /etc/redis/settings.sh
 until [ "$(cli ping 2> /dev/null)" = PONG ]; do sleep 0.2; done
 sh /etc/redis/ready.sh
-cli -x FUNCTION LOAD REPLACE < /etc/redis-functions/library.lua || true
+base64 -d /etc/redis-functions/functions.lua.gz.b64 | gzip -d | cli -x FUNCTION LOAD REPLACE || true

@@ -1,0 +1,8075 @@
+#!lua name=konductor_4ecfa09b9c
+local LIBRARY = 'konductor_4ecfa09b9c'
+local BLOCKED_AFTER = 150
+local CLAIM_WINDOW = 5000
+local DIRTY_TTL = 86400000
+local HEARTBEAT = 25000
+local MAX_BYPASS = 60000
+local MEMORY_TTL = 60000
+local PARKED_TTL = 660000
+local PROBE_WINDOW = 1000
+local UNATTENDED_AFTER = 15000
+local WAITER_TTL = 60000
+local lib = {}
+local call, try -- redis.call and redis.pcall, which do not exist while the library is loaded
+local KEY, ARGV -- the key that routes the call, and the arguments
+local PREFIX, NAMESPACE -- the beginning of all keys of the namespace, 'konductor:{ns}:', and its name
+local NOW, NOW_US -- the server's time, in milliseconds and in microseconds
+local OBJECTS -- the objects with permits that the call has opened, in order and by id
+local STEPS -- how many more steps the call may take in loops over data of any length
+local TEXT -- how many more characters the call may read of lists
+local CALLER, CALLER_TOKENS -- the request that the call is for, if it waits, and the tokens it got
+local CALLER_AT -- the object for which that request stays in the queue
+local WOKEN -- the requests that the call has sent a message, once there is one
+local INVITED -- the guests of the namespace, once the call has read them
+local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for last, and the answer
+local PAGE = 25
+local LONGEST_TEXT = 16777216
+local function read_clock()
+  local clock = call('TIME')
+  local seconds, micros = tonumber(clock[1]), tonumber(clock[2])
+  return seconds * 1000 + math.floor(micros / 1000), seconds * 1000000 + micros
+end
+local function begin_call(keys, args)
+  KEY, ARGV = keys[1] or '', args
+  PREFIX, NAMESPACE = string.match(KEY, '^(konductor:{([^}]+)}:)')
+  if not PREFIX then
+    error('KONDUCTOR the key must begin with konductor:{<namespace>}:, got ' .. KEY)
+  end
+  call('GET', KEY .. ':moving')
+  NOW, NOW_US = read_clock()
+  OBJECTS = {}
+  STEPS = 10000
+  TEXT = LONGEST_TEXT
+  CALLER, CALLER_TOKENS, CALLER_AT = false, false, false
+  WOKEN, INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil, nil
+end
+local function may_go_on()
+  STEPS = STEPS - 1
+  return STEPS >= 0
+end
+local function text(number)
+  return string.format(number % 1 == 0 and number < 2 ^ 53 and number > -2 ^ 53 and '%d' or '%.0f', number)
+end
+local function weigh(values)
+  for i = 1, #values do
+    TEXT = TEXT - (values[i] and #values[i] or 0)
+  end
+  if TEXT < 0 then
+    error('WRONGTYPE ' .. KEY .. ' has more text than an object', 0)
+  end
+  return values
+end
+local function read_pages(limit, read)
+  local list = {}
+  for from = 0, limit - 1, PAGE do
+    local page = weigh(read(from, math.min(PAGE, limit - from)))
+    for i = 1, #page do
+      list[#list + 1] = page[i]
+    end
+    if #page < PAGE then -- or half as many, with their scores
+      break
+    end
+  end
+  return list
+end
+local function members(key, rank, limit, option)
+  return read_pages(limit, function(from, count)
+    local first, last = rank + from, rank + from + count - 1
+    return option and call('ZRANGE', key, first, last, option) or call('ZRANGE', key, first, last)
+  end)
+end
+local function members_between(key, least, most, limit, option)
+  return read_pages(limit, function(from, count)
+    return option and call('ZRANGEBYSCORE', key, least, most, option, 'LIMIT', from, count)
+      or call('ZRANGEBYSCORE', key, least, most, 'LIMIT', from, count)
+  end)
+end
+local function score_of(value)
+  if value == 'inf' or value == '+inf' then
+    return math.huge
+  end
+  return tonumber(value)
+end
+local function end_of(moment)
+  return moment == math.huge and '+inf' or text(moment)
+end
+local function until_moment(moment)
+  if moment == math.huge then
+    return -1
+  end
+  return math.max(0, moment - NOW)
+end
+local LONGEST_LIST = 20000
+local LONGEST_ARGS = 5000
+local function whole(i, name, least, most)
+  local number = tonumber(ARGV[i])
+  if not number or number ~= math.floor(number) or number < least or number > (most or 2 ^ 53) then
+    error('KONDUCTOR argument ' .. name .. ' must be a whole number, got ' .. tostring(ARGV[i]))
+  end
+  return number
+end
+local FREES, GROWS = true, false
+local GROWING = {
+  HINCRBY = true, HSET = true, INCR = true, RPUSH = true, SADD = true, SET = true, XADD = true, ZADD = true,
+}
+local FREEING = {
+  HDEL = true, PERSIST = true, PEXPIRE = true, PEXPIREAT = true, SREM = true, UNLINK = true, ZREM = true,
+  ZREMRANGEBYRANK = true,
+}
+local function all_commands()
+  return redis.call, redis.pcall
+end
+local function thrifty_commands()
+  local has_freed = false
+  local function refusal(command)
+    has_freed = has_freed or FREEING[command]
+    return GROWING[command] and not has_freed and {err = "OOM command not allowed when used memory > 'maxmemory'."}
+  end
+  return function(command, ...)
+    local refused = refusal(command)
+    if refused then
+      error(refused)
+    end
+    return redis.call(command, ...)
+  end, function(command, ...)
+    return refusal(command) or redis.pcall(command, ...)
+  end
+end
+local function provide(name, flags, commands, run, shortcut)
+  redis.register_function{
+    function_name = LIBRARY .. '_' .. name, flags = flags,
+    callback = function(keys, args)
+      call, try = commands()
+      local reply = shortcut and keys[1] and shortcut(keys[1], args)
+      if reply then
+        return reply
+      end
+      begin_call(keys, args)
+      return run()
+    end,
+  }
+end
+local OPERATIONS = {}
+local function operation(name, frees, run, shortcut)
+  OPERATIONS[name] = run
+  provide(name, frees and {'allow-oom'} or {}, all_commands, run, shortcut)
+  if not frees then
+    provide(name .. '_at_maxmemory', {'allow-oom'}, thrifty_commands, run)
+  end
+end
+redis.register_function{
+  function_name = LIBRARY .. '_used', flags = {'no-writes'},
+  callback = function()
+    call = redis.call
+    NOW = NOW or read_clock()
+    return NOW
+  end,
+}
+do
+local FIELDS = {
+holder = {'client', 'hold', 'holder', 'node', 'overdue', 'permits', 'pod', 'since', 'slots', 'token', 'ttl', 'uid'},
+arrival = {'at', 'id', 'name'},
+hold = {'ended', 'granted', 'holder', 'lock', 'outcome', 'overtakenby', 'pods', 'room', 'run', 'since', 'slots', 'state', 'steps', 'token', 'unlisted'},
+competitor = {'hold', 'name', 'time', 'winner'},
+barrier_spec = {'cyclic', 'expected', 'keyttl', 'onfailure', 'quorum', 'timeout'},
+barrier_state = {'created', 'cycle', 'deadline', 'epoch', 'failed', 'opened', 'phase', 'reason', 'reopened', 'superseded'},
+permit_spec = {'bypass', 'cap', 'conflict', 'keyttl', 'maxhold', 'overrides', 'permits', 'policy', 'slots', 'ttl', 'window'},
+permit_state = {'created', 'done', 'epoch', 'executor', 'result'},
+waitgroup_spec = {'keyttl', 'onfailure'},
+waitgroup_state = {'added', 'anonymous', 'created', 'cycle', 'done', 'epoch', 'failed', 'reason', 'reopened', 'superseded'},
+gate_spec = {'conditions', 'keyttl', 'timeout', 'total'},
+gate_state = {'checks', 'created', 'epoch', 'failed', 'met', 'opened', 'override', 'phase', 'reason', 'superseded', 'supersededchecks', 'verdict'},
+}
+local IS_NUMBER = {['added'] = true, ['anonymous'] = true, ['at'] = true, ['bypass'] = true, ['cap'] = true,
+  ['created'] = true, ['cycle'] = true, ['deadline'] = true, ['done'] = true, ['ended'] = true, ['expected'] =
+  true, ['failed'] = true, ['granted'] = true, ['keyttl'] = true, ['maxhold'] = true, ['met'] = true,
+  ['opened'] = true, ['overdue'] = true, ['permits'] = true, ['quorum'] = true, ['reopened'] = true, ['room']
+  = true, ['since'] = true, ['time'] = true, ['timeout'] = true, ['token'] = true, ['ttl'] = true, ['window']
+  = true}
+local MOST_ROWS = 1500
+local records = {}
+function records.read(first, numbers)
+  numbers = numbers or IS_NUMBER
+  local head, lists = {}, {}
+  local record = head
+  for i = first + 1, #ARGV, 2 do
+    local name, value = ARGV[i - 1], ARGV[i]
+    if name == '+' then
+      record = {}
+      lists[value] = lists[value] or {}
+      table.insert(lists[value], record)
+    elseif value ~= '' then
+      record[name] = numbers[name] and text(whole(i, name, 0)) or value
+    end
+  end
+  return head, lists
+end
+function records.rows(first, name, numbers)
+  local _, lists = records.read(first, numbers)
+  local rows = lists[name] or {}
+  return {unpack(rows, 1, math.min(#rows, MOST_ROWS))}
+end
+function records.append(list, record)
+  for name, value in pairs(record) do
+    if value then
+      list[#list + 1], list[#list + 2] = name, value
+    end
+  end
+  return list
+end
+function records.write(key, record)
+  call('HSET', key, unpack(records.append({}, record)))
+end
+function records.load(key, names)
+  local record, values = {}, weigh(call('HMGET', key, unpack(names)))
+  for i = 1, #names do
+    if values[i] then
+      record[names[i]] = values[i]
+    end
+  end
+  return record
+end
+function records.tabulate(rows, columns)
+  if #rows == 0 then
+    return nil
+  end
+  local values, count = {table.concat(columns, ' ')}, 1
+  for _, row in ipairs(rows) do
+    for i = 1, #columns do
+      values[count + i] = row[columns[i]] or ''
+    end
+    count = count + #columns
+  end
+  return values
+end
+lib[1] = FIELDS
+lib[2] = records
+end
+do
+local UID = '^%x%x%x%x%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%-%x%x%x%x%x%x%x%x%x%x%x%x'
+local SUFFIX_LENGTH = 6 -- of a generated name of a pod: '-x7k2p'
+local legacy = {}
+function legacy.deferred_stop(token)
+  return '0' .. token
+end
+function legacy.owed_text(count, is_final)
+  return is_final and count or '0' .. count
+end
+function legacy.is_final(owed_text)
+  return string.sub(owed_text, 1, 1) ~= '0'
+end
+function legacy.superseded_score()
+  return -NOW
+end
+function legacy.read_hold_score(score)
+  return math.abs(score), score < 0
+end
+function legacy.is_from_kubernetes(time)
+  return time % 1000 == 0
+end
+function legacy.is_uid(id)
+  return string.match(id, UID)
+end
+function legacy.work_of(uid, name)
+  local index = string.match(uid, UID .. '(/%d+)$')
+  return index and string.sub(name, 1, -#index - 1) .. index or name
+end
+function legacy.pool_of(name)
+  local is_generated = string.match(string.sub(name, -SUFFIX_LENGTH), '^%-[bcdfghj-np-tvwxz24-9]+$')
+  return is_generated and string.sub(name, 1, -SUFFIX_LENGTH - 1) or ''
+end
+lib[3] = legacy
+end
+do
+local function index_key()
+  return PREFIX .. 'index'
+end
+local function dirty_key()
+  return PREFIX .. 'dirty'
+end
+local function sequence_key()
+  return PREFIX .. 'seq'
+end
+local function request_key(request)
+  return PREFIX .. 'request:' .. request
+end
+local function wake_key(request)
+  return PREFIX .. 'wake:' .. request
+end
+local function is_parked(request)
+  return string.sub(request, 1, 4) == 'pod/'
+end
+local function awaited_key()
+  return PREFIX .. 'awaited'
+end
+local function alive_key(uid)
+  return PREFIX .. 'alive:' .. uid
+end
+local function pulse_key()
+  return PREFIX .. 'pulse'
+end
+local function evaluated_key()
+  return PREFIX .. 'evaluated'
+end
+local function holds_key()
+  return PREFIX .. 'holds'
+end
+local function guests_key()
+  return PREFIX .. 'guests'
+end
+local function namespace_of(holder)
+  if holder ~= LAST_HOLDER then
+    local namespace = string.match(holder, '^@([-a-z0-9]+)/')
+    LAST_HOLDER, LAST_NAMESPACE = holder, namespace and #namespace <= 63 and namespace or NAMESPACE
+  end
+  return LAST_NAMESPACE
+end
+local function guest_of(holder)
+  local namespace = namespace_of(holder)
+  return namespace ~= NAMESPACE and namespace
+end
+local function waiters_key(meta)
+  return meta .. ':waiters'
+end
+local function names_key(meta)
+  return meta .. ':names'
+end
+local function lease_key(object, holder)
+  return object.meta .. ':lease:' .. holder
+end
+local function acquire_keys(meta, holder)
+  return meta .. ':acquires:' .. holder, meta .. ':clients:' .. holder
+end
+local function hold_key(object, holder)
+  return object.meta .. ':hold:' .. holder
+end
+local function spare_key(object, holder)
+  return object.meta .. ':spare:' .. holder
+end
+local function id_of(meta)
+  return (string.gsub(string.sub(meta, #PREFIX + 1), ':', '/', 1))
+end
+local function split_id(id)
+  return string.match(id, '^(%a+/[^/]+)/(.+)$')
+end
+local function meta_of(id)
+  return PREFIX .. string.gsub(id, '/', ':', 1)
+end
+lib[4] = acquire_keys
+lib[5] = alive_key
+lib[6] = awaited_key
+lib[7] = dirty_key
+lib[8] = guest_of
+lib[9] = guests_key
+lib[10] = hold_key
+lib[11] = holds_key
+lib[12] = id_of
+lib[13] = index_key
+lib[14] = is_parked
+lib[15] = lease_key
+lib[16] = meta_of
+lib[17] = names_key
+lib[18] = namespace_of
+lib[19] = pulse_key
+lib[20] = request_key
+lib[21] = sequence_key
+lib[22] = spare_key
+lib[23] = evaluated_key
+lib[24] = split_id
+lib[25] = waiters_key
+lib[26] = wake_key
+end
+do
+local awaited_key, dirty_key, is_parked, wake_key = lib[6], lib[7], lib[14], lib[26]
+local HISTORY_LENGTH = '500'
+local KEYED_HISTORY_LENGTH, KEYED_HISTORY_TTL = '2000', '604800000'
+local DIRTY_LIMIT = 10000
+local NOTHING = {}
+local REPORTED = {
+  opened = true, failed = true, closed = true, expired = true, lost = true, reclaimed = true, ['force-released'] = true,
+  reopened = true, superseded = true, overdue = true,
+}
+local ABOUT_LEASES = {
+  granted = true, resized = true, joined = true, superseded = true, overdue = true, released = true, reclaimed = true,
+  ['force-released'] = true, expired = true, lapsed = true, returned = true, completed = true, failed = true,
+  reset = true, deleted = true,
+}
+local function set(object, field, value)
+  object.fields[field] = value
+end
+local function save(object)
+  local list = {}
+  for field, value in pairs(object.fields) do
+    list[#list + 1] = field
+    list[#list + 1] = value
+  end
+  if #list > 0 then
+    local write = object.changed and call or redis.pcall
+    write('HSET', object.meta, unpack(list))
+    object.fields = {}
+  end
+end
+local function check_type(key, wanted)
+  local found = call('TYPE', key).ok
+  if found ~= wanted and found ~= 'none' then
+    error('WRONGTYPE ' .. key .. ' is a ' .. found .. ' and must be a ' .. wanted)
+  end
+end
+local function check_types(object, types)
+  for part, wanted in pairs(types) do
+    check_type(object[part], wanted)
+  end
+  check_type(dirty_key(), 'zset')
+end
+local function read_fields(meta)
+  if call('HLEN', meta) > 200 then
+    error('WRONGTYPE ' .. meta .. ' has more fields than an object', 0)
+  end
+  return weigh(call('HGETALL', meta))
+end
+local function record(object, kind, holder, token, permits, detail, name, slots, more)
+  if slots then
+    more = {'slots', slots, unpack(more or NOTHING)}
+  end
+  call('XADD', object.events, 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder', holder,
+    'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '', unpack(more or NOTHING))
+  if object.leases and (object.parent and ABOUT_LEASES[kind] or object.keyed and not object.parent) then
+    local whole_object = object.parent or object.meta
+    local history = whole_object .. ':history'
+    local exists = kind == 'granted' or call('HGET', whole_object, 'epoch')
+    try('XADD', history, 'MAXLEN', '~', KEYED_HISTORY_LENGTH, '*', 'type', kind, 'holder', holder, 'token', token,
+      'permits', permits, 'detail', kind ~= 'completed' and detail or '', 'key', object.key or '',
+      'limit', kind == 'granted' and text(object.permits) or '', unpack(more or NOTHING))
+    try('PEXPIRE', history, exists and KEYED_HISTORY_TTL or WAITER_TTL)
+  end
+  if not object.epoch then
+    call('PEXPIRE', object.events, WAITER_TTL)
+  end
+  if object.parent and REPORTED[kind] then
+    try('XADD', object.parent .. ':events', 'NOMKSTREAM', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', kind, 'holder',
+      holder, 'token', token, 'permits', permits, 'detail', detail or '', 'name', name or '', 'key', object.key)
+  end
+  object.changed = true
+end
+local function announce_at(prefix, id, now)
+  local dirty = prefix .. 'dirty'
+  if call('ZADD', dirty, now, id) == 1 then
+    call('PEXPIRE', dirty, DIRTY_TTL)
+    if call('ZCARD', dirty) > DIRTY_LIMIT then
+      call('ZREMRANGEBYRANK', dirty, 0, 0)
+    end
+  end
+  try('PUBLISH', prefix .. 'nudge', id)
+end
+local function announce(object)
+  announce_at(PREFIX, object.parent_id or object.id, text(NOW))
+end
+local function drop_past(key)
+  local past = members_between(key, '-inf', text(NOW), 1000)
+  if #past > 0 then
+    call('ZREM', key, unpack(past))
+  end
+  return past
+end
+local function note_awaited(object, is_new)
+  drop_past(awaited_key())
+  call('ZADD', awaited_key(), text(NOW + WAITER_TTL), object.id)
+  call('PEXPIRE', awaited_key(), WAITER_TTL)
+  if is_new then
+    try('PUBLISH', PREFIX .. 'nudge', object.parent_id or object.id)
+  end
+end
+local function broadcast(object, message)
+  try('PUBLISH', object.meta .. ':state', message)
+end
+local function wake(id, message)
+  if is_parked(id) then
+    try('PUBLISH', PREFIX .. 'nudge', id)
+    return
+  end
+  WOKEN = WOKEN or {}
+  WOKEN[id] = true
+  call('RPUSH', wake_key(id), message)
+  call('PEXPIRE', wake_key(id), WAITER_TTL)
+end
+lib[27] = HISTORY_LENGTH
+lib[28] = announce
+lib[29] = announce_at
+lib[30] = broadcast
+lib[31] = check_types
+lib[32] = drop_past
+lib[33] = note_awaited
+lib[34] = read_fields
+lib[35] = record
+lib[36] = save
+lib[37] = set
+lib[38] = wake
+end
+do
+local function memory_key(object, what)
+  return object.meta .. ':did:' .. what
+end
+local function remember(object, what, outcome)
+  call('SET', memory_key(object, what), outcome, 'PX', MEMORY_TTL)
+end
+local function recall(object, what)
+  return call('GET', memory_key(object, what))
+end
+local function forget(object, what)
+  call('UNLINK', memory_key(object, what))
+end
+local function next_epoch(object)
+  local before = object.epoch or recall(object, 'last-epoch') or '0'
+  return text(math.max(NOW_US, tonumber(before) + 1))
+end
+lib[39] = forget
+lib[40] = memory_key
+lib[41] = next_epoch
+lib[42] = recall
+lib[43] = remember
+end
+do
+local drop_past, set = lib[32], lib[37]
+local acquire_keys, meta_of, waiters_key = lib[4], lib[16], lib[25]
+local KEYS_LIMIT = 10000
+local ENDLESS_BATCH = 100
+local PARTS = {'', ':leases', ':weights', ':queue', ':ageing', ':waiting', ':events', ':wanted'}
+local key_lists = {}
+local function keys_key(parent)
+  return parent .. ':keys'
+end
+local function busy_key(parent)
+  return parent .. ':busy'
+end
+local function ends_key(parent)
+  return parent .. ':ends'
+end
+local function wanted_key(object)
+  return object.meta .. ':wanted'
+end
+local function last_score(zset)
+  return score_of(call('ZRANGE', zset, '-1', '-1', 'WITHSCORES')[2] or '0')
+end
+local function end_at(key, moment)
+  if moment == math.huge then
+    call('PERSIST', key)
+  else
+    call('PEXPIREAT', key, text(moment))
+  end
+end
+local function end_lists(parent, moment)
+  end_at(keys_key(parent), moment)
+  end_at(busy_key(parent), moment)
+  end_at(ends_key(parent), moment)
+end
+local function end_with_last_key(parent)
+  end_lists(parent, last_score(keys_key(parent)))
+end
+function key_lists.leave(parent)
+  end_lists(parent, NOW + MEMORY_TTL)
+end
+key_lists.take_over = end_with_last_key
+function key_lists.clear(parent)
+  call('UNLINK', keys_key(parent), busy_key(parent), ends_key(parent))
+end
+function key_lists.remove(parent, key)
+  call('ZREM', keys_key(parent), key)
+  call('ZREM', busy_key(parent), key)
+  call('ZREM', ends_key(parent), key)
+  end_with_last_key(parent)
+end
+function key_lists.keep_until(object, moment, parts)
+  for _, part in ipairs(parts) do
+    end_at(part, moment)
+  end
+  try('ZADD', keys_key(object.parent), end_of(moment), object.key)
+  object.is_relisted = true
+end
+function key_lists.note_use(object, count, ends)
+  local parent, key, is_new = object.parent, object.key, false
+  if count > 0 then
+    is_new = try('ZADD', busy_key(parent), text(count), key) == 1
+  else
+    try('ZREM', busy_key(parent), key)
+  end
+  if ends then
+    local score = (ends > NOW or count > 0) and end_of(ends) or text(-NOW)
+    is_new = try('ZADD', ends_key(parent), score, key) == 1 or is_new
+  else
+    try('ZREM', ends_key(parent), key)
+  end
+  if is_new or object.is_relisted then
+    end_with_last_key(parent)
+  end
+end
+local function note_wanted(object)
+  object.wanted = last_score(wanted_key(object))
+  set(object, 'wanted', text(object.wanted))
+end
+function key_lists.want(object, request)
+  if object.parent and object.epoch then
+    drop_past(wanted_key(object))
+    call('ZADD', wanted_key(object), text(NOW + WAITER_TTL), request)
+    call('PEXPIRE', wanted_key(object), WAITER_TTL)
+    object.used = true
+    note_wanted(object)
+  end
+end
+function key_lists.unwant(object, request)
+  if object.wanted > NOW and call('ZREM', wanted_key(object), request) == 1 then
+    object.changed = true
+    note_wanted(object)
+  end
+end
+local function sweep(parent)
+  local ended = members_between(ends_key(parent), '0', text(NOW), 500, 'WITHSCORES')
+  local names, idle = {}, {}
+  for i = 1, #ended, 2 do
+    names[#names + 1] = ended[i]
+    idle[i], idle[i + 1] = '-' .. ended[i + 1], ended[i]
+  end
+  if #names > 0 then
+    call('ZREM', busy_key(parent), unpack(names))
+    call('ZADD', ends_key(parent), unpack(idle))
+  end
+  return #names < 500
+end
+local function evict(object, key)
+  local id = object.parent_id .. '/' .. key
+  local meta = meta_of(id)
+  local m = call('HMGET', meta, 'token', 'wanted', 'done', 'failures', 'paused')
+  local used_until = math.max(tonumber(m[2]) or 0, score_of(string.match(m[5] or '', '^%S*')) or 0)
+  if OBJECTS[id] or m[3] or m[4] or math.max(used_until, last_score(meta .. ':leases')) > NOW
+    or call('HLEN', meta .. ':waiting') > 0 or last_score(waiters_key(meta)) > NOW then
+    return false
+  end
+  local parts = {}
+  for i, part in ipairs(PARTS) do
+    parts[i] = meta .. part
+  end
+  call('UNLINK', unpack(parts))
+  key_lists.remove(object.parent, key)
+  if (tonumber(m[1]) or 0) > (tonumber(call('HGET', object.parent, 'token')) or 0) then
+    call('HSET', object.parent, 'token', m[1])
+  end
+  return true
+end
+local function evict_one(object)
+  local ends = ends_key(object.parent)
+  sweep(object.parent)
+  while may_go_on() do
+    local key = call('ZRANGE', ends, '(0', '-inf', 'BYSCORE', 'REV', 'LIMIT', 0, 1)[1]
+    if not key then
+      break
+    elseif evict(object, key) then
+      return true
+    end
+    call('ZREM', ends, key)
+  end
+  for _, key in ipairs(members(keys_key(object.parent), 0, PAGE)) do
+    if evict(object, key) then
+      return true
+    end
+  end
+  return false
+end
+function key_lists.make_room(object)
+  local parent = object.parent
+  local is_full = call('ZCOUNT', keys_key(parent), text(NOW), '+inf') >= KEYS_LIMIT
+  if is_full and not (object.leases and evict_one(object)) then
+    return false
+  end
+  call('HSET', parent, 'newest', object.key)
+  repeat
+    local past = drop_past(keys_key(parent))
+    if #past > 0 then
+      call('ZREM', busy_key(parent), unpack(past))
+      call('ZREM', ends_key(parent), unpack(past))
+    end
+    STEPS = STEPS - #past
+  until #past == 0 or STEPS < 0
+  object.token = object.token and math.max(object.token, tonumber(call('HGET', parent, 'token')) or 0)
+  return true
+end
+function key_lists.page(parent, of_busy, rank, limit)
+  if not sweep(parent) then
+    return {}
+  end
+  end_with_last_key(parent)
+  return members(of_busy and busy_key(parent) or keys_key(parent), rank, limit, 'REV')
+end
+function key_lists.counts(parent)
+  return call('ZCOUNT', keys_key(parent), text(NOW), '+inf'), call('ZCARD', busy_key(parent))
+end
+local function endless(zset)
+  return members_between(zset, '+inf', '+inf', ENDLESS_BATCH)
+end
+function key_lists.end_endless(object)
+  repeat
+    local list = endless(keys_key(object.meta))
+    for _, key in ipairs(list) do
+      local meta = meta_of(object.id .. '/' .. key)
+      local holders = endless(meta .. ':leases')
+      for _, holder in ipairs(holders) do
+        call('ZADD', meta .. ':leases', text(NOW), holder)
+        call('PEXPIRE', meta .. ':lease:' .. holder, WAITER_TTL)
+        call('UNLINK', acquire_keys(meta, holder))
+      end
+      for _, part in ipairs(#holders == 0 and PARTS or {}) do
+        call('PEXPIRE', meta .. part, WAITER_TTL)
+      end
+      call('ZADD', keys_key(object.meta), #holders == 0 and text(NOW) or 'inf', key)
+      STEPS = STEPS - #holders
+      if not may_go_on() then
+        return false
+      end
+    end
+  until #list == 0
+  return true
+end
+lib[44] = key_lists
+end
+do
+local broadcast, set, wake = lib[30], lib[37], lib[38]
+local key_lists = lib[44]
+local awaited_key, index_key, meta_of, split_id = lib[6], lib[13], lib[16], lib[24]
+local records = lib[2]
+local MAKES, USES, MENTIONS = 'makes', 'uses', 'mentions'
+local keys = {}
+do
+  local FIRST_WAITERS = 3
+  local function refuse(word, id)
+    error('KONDUCTOR ' .. word .. ' ' .. id)
+  end
+  function keys.note_parent(object)
+    local id, key = split_id(object.id)
+    if id then
+      object.parent_id, object.key, object.parent = id, key, meta_of(id)
+    end
+  end
+  function keys.renew_version(object)
+    local epoch, version = string.match(object.keyed or '', '^(%d+)%.(%d+)$')
+    object.keyed = (object.epoch or '0') .. '.' .. (epoch == object.epoch and text(tonumber(version) + 1) or '1')
+    set(object, 'keyed', object.keyed)
+  end
+  local function no_version(keyed)
+    return (string.gsub(keyed, '%d+$', '0'))
+  end
+  function keys.end_all(object)
+    key_lists.clear(object.meta)
+    call('HDEL', object.meta, 'newest', 'reach', 'resumes')
+    keys.renew_version(object)
+  end
+  function keys.changes_keyed(object, spec)
+    return not object.keyed ~= not spec.keyttl
+  end
+  function keys.adapt(object, spec)
+    if spec.keyttl then
+      keys.renew_version(object)
+    elseif object.keyed then
+      keys.end_all(object)
+      call('HDEL', object.meta, 'keyed', 'keyttl')
+      object.keyed, object.fields.keyed = false, nil
+    end
+  end
+  local function count_key(object)
+    if not key_lists.make_room(object) then
+      refuse('KEYLIMIT', object.parent_id)
+    end
+  end
+  local function inherited_spec(object, fields)
+    local spec = records.load(object.parent, {'owner', 'labels', 'keyed', unpack(fields)})
+    spec.permits = spec.permits and object.inherited.permits
+    if spec.permits and object.resumes then
+      spec.permits, spec.keyed = '0', no_version(spec.keyed)
+    end
+    return spec
+  end
+  local function has_whole_spec(object, fields)
+    local parent = object.inherited
+    if not parent then
+      return true
+    end
+    for i = 1, #fields do
+      if parent.features[fields[i]] ~= object.features[fields[i]] then
+        return false
+      end
+    end
+    return tonumber(parent.permits) == object.permits
+  end
+  function keys.follow(object, use, kind)
+    if not object.parent then
+      if use and use ~= MENTIONS and object.keyed then
+        refuse('KEYED', object.id)
+      end
+      return
+    elseif use ~= MENTIONS then
+      object.used = use == MAKES
+    end
+    local version = object.inherited and object.inherited.version or call('HGET', object.parent, 'keyed')
+    if version and version == object.keyed and has_whole_spec(object, kind.fields) then
+      return
+    end
+    local p = call('HMGET', object.parent, 'epoch', 'resumes', 'newest', 'former')
+    local within = string.match(object.keyed or '', '^%d+')
+    local is_kept = within == p[1] or p[4] and within and tonumber(p[4]) <= tonumber(within)
+    if p[1] and not version and use ~= MENTIONS then
+      refuse('NOTKEYED', object.id)
+    elseif not p[1] and is_kept then
+      object.permits = 0 -- the parent was deleted, and may be created again: its leases live on, and no new ones begin
+      return
+    elseif p[3] and not p[1] then
+      return -- the parent is being restored
+    end
+    local resumes = tonumber(p[2] or '') or 0
+    object.resumes = resumes > NOW and resumes
+    if object.epoch and version and p[1] and is_kept then
+      object.kept = within == p[1] and object.kept or 0 -- to be listed again
+      kind.update(object, inherited_spec(object, kind.fields))
+    elseif p[1] and object.used then
+      count_key(object)
+      kind.create(object, inherited_spec(object, kind.fields))
+    elseif object.epoch then
+      kind.clear(object)
+    end
+  end
+  function keys.note_longest(object, span)
+    if span > object.ttl and span > score_of(call('HGET', object.parent, 'reach') or '0') then
+      try('HSET', object.parent, 'reach', end_of(span))
+    end
+  end
+  function keys.list_restored(object, spec, within)
+    if object.parent then
+      count_key(object)
+      set(object, 'keyed', within .. '.0')
+    else
+      keys.adapt(object, spec)
+      call('SADD', index_key(), object.id)
+    end
+  end
+  function keys.unlist(object)
+    if object.parent then
+      key_lists.remove(object.parent, object.key)
+    else
+      call('SREM', index_key(), object.id)
+      key_lists.clear(object.meta)
+    end
+  end
+  function keys.wake_first(meta)
+    for _, holder in ipairs(may_go_on() and members(meta .. ':queue', 0, FIRST_WAITERS) or {}) do
+      local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
+      if request then
+        wake(request, 'look')
+      end
+    end
+  end
+  function keys.wake_waiters(object)
+    if object.keyed and not object.parent then
+      for _, key in ipairs(key_lists.page(object.meta, true, 0, LONGEST_ARGS)) do
+        keys.wake_first(object.meta .. '/' .. key)
+      end
+    end
+  end
+  function keys.announce_creation(object)
+    broadcast(object, 'defined ' .. object.epoch)
+    for _, id in ipairs(object.keyed and members(awaited_key(), 0, LONGEST_ARGS) or {}) do
+      if may_go_on() and split_id(id) == object.id then
+        local meta = meta_of(id)
+        for _, holder in ipairs(members(meta .. ':queue', 0, LONGEST_ARGS)) do
+          local request = may_go_on() and call('HGET', meta .. ':waiting', holder)
+          if request then
+            wake(request, 'look')
+          end
+        end
+        broadcast({meta = meta}, 'defined ' .. object.epoch)
+      end
+    end
+  end
+end
+lib[45] = MAKES
+lib[46] = MENTIONS
+lib[47] = USES
+lib[48] = keys
+end
+do
+local drop_past, record = lib[32], lib[35]
+local names_key, waiters_key = lib[17], lib[25]
+local ENDED_READ = 200
+local ENDED_RECORDED = 50
+local function forget_dead(waiters, names)
+  local dead = drop_past(waiters)
+  if #dead > 0 then
+    call('HDEL', names, unpack(dead))
+  end
+end
+local function keep_listener(meta, request)
+  local waiters, names, who = waiters_key(meta), names_key(meta), ARGV[#ARGV]
+  forget_dead(waiters, names)
+  local is_new = call('ZADD', waiters, text(NOW + WAITER_TTL), request) == 1
+  if is_new and who ~= '' then
+    call('HSET', names, request, text(NOW) .. ' ' .. who)
+  end
+  call('PEXPIRE', waiters, WAITER_TTL)
+  call('PEXPIRE', names, WAITER_TTL)
+  return is_new
+end
+local function drop_listener(meta, request)
+  call('HDEL', names_key(meta), request)
+  return call('ZREM', waiters_key(meta), request) == 1
+end
+local function drop_listeners(meta)
+  call('UNLINK', waiters_key(meta), names_key(meta))
+end
+local function listening(meta)
+  return call('ZCOUNT', waiters_key(meta), '(' .. text(NOW), '+inf')
+end
+local function listeners_of(meta, limit)
+  local ids, rows = members_between(waiters_key(meta), '(' .. text(NOW), '+inf', limit), {}
+  for first = 1, #ids, PAGE do
+    local names = weigh(call('HMGET', names_key(meta), unpack(ids, first, math.min(#ids, first + PAGE - 1))))
+    for i, name in ipairs(names) do
+      rows[#rows + 1] = {request = ids[first + i - 1], who = name}
+    end
+  end
+  return rows
+end
+local function longest_waits(meta)
+  local names = {}
+  for _, listener in ipairs(listeners_of(meta, ENDED_READ)) do
+    names[#names + 1] = listener.who or nil
+  end
+  table.sort(names) -- each begins with its start, in as many digits
+  return names
+end
+local function end_waits(object)
+  local names = longest_waits(object.meta)
+  drop_listeners(object.meta)
+  for i = 1, math.min(#names, ENDED_RECORDED) do
+    local since, pod, holder = string.match(names[i], '^(%d+) (%S+) (.+)$')
+    if since then
+      local is_other = pod ~= holder and pod ~= '-' and string.sub(pod, 1, 1) ~= '/'
+      record(object, 'waited', holder, '', '', since, is_other and pod)
+    end
+  end
+end
+lib[49] = drop_listener
+lib[50] = drop_listeners
+lib[51] = end_waits
+lib[52] = keep_listener
+lib[53] = listeners_of
+lib[54] = listening
+end
+do
+local INHERITED = 'cr/inherited'
+local function is_foreign(current, owner)
+  return owner == 'cli' and string.sub(current, 1, 3) == 'cr/'
+end
+local function is_successor(current, owner)
+  return current ~= owner and current ~= INHERITED and string.sub(current, 1, 3) == 'cr/'
+    and string.sub(owner, 1, 3) == 'cr/'
+end
+local function may_delete(current, owner)
+  return current == owner or current == INHERITED and owner == 'cli'
+end
+lib[55] = is_foreign
+lib[56] = is_successor
+lib[57] = may_delete
+end
+do
+local broadcast = lib[30]
+local records = lib[2]
+local recall = lib[42]
+local function read_lost()
+  local spec, lists = records.read(5)
+  spec.owner, spec.labels = ARGV[1], ARGV[2]
+  local state = lists.state[1]
+  if not string.match(state.epoch, '^%d+$') then
+    error('KONDUCTOR argument epoch must be a whole number, got ' .. state.epoch)
+  end
+  return {spec = spec, within = ARGV[3], delay = whole(4, 'delay', 0), state = state, lists = lists}
+end
+local function restore(object, lost, revive, conclude)
+  local ended = tonumber(recall(object, 'last-epoch') or '') or 0
+  local is_lost = not object.epoch and ended < tonumber(lost.state.epoch)
+  if is_lost then
+    revive(object, lost)
+  end
+  conclude(object)
+  if is_lost then
+    broadcast(object, 'defined ' .. object.epoch)
+  end
+  return is_lost and 'restored' or 'unchanged'
+end
+lib[58] = read_lost
+lib[59] = restore
+end
+do
+operation('dirty_clean', FREES, function()
+  for i = 1, #ARGV, 2 do
+    local looked_at = whole(i + 1, 'looked_at_ms', 0)
+    local changed = tonumber(call('ZSCORE', KEY, ARGV[i]) or '')
+    if changed and changed < looked_at then
+      call('ZREM', KEY, ARGV[i])
+    end
+  end
+  return {'cleaned', -1, text(NOW)}
+end)
+end
+do
+local FIELDS = lib[1]
+local ORDINARY = {
+  bypass = true, created = true, epoch = true, permits = true, policy = true, ttl = true,
+  executor = true, result = true,
+}
+local NONE = {}
+local plain = {}
+plain.OPTIONS = {block = true, client = true, ended = true, installation = true, time = true, work = true}
+local function add_special(list, names)
+  for i = 1, #names do
+    if not ORDINARY[names[i]] then
+      list[#list + 1] = names[i]
+    end
+  end
+  return list
+end
+local FEATURES = add_special(add_special({'paused', 'limit'}, FIELDS.permit_spec), FIELDS.permit_state)
+function plain.reader(names)
+  local count = #names
+  add_special(names, FEATURES)
+  return function(meta)
+    local values, features = call('HMGET', meta, unpack(names)), {}
+    for i = count + 1, #names do
+      if values[i] then
+        features[names[i]] = values[i]
+      end
+    end
+    return values, features
+  end
+end
+function plain.note_spec(object, spec)
+  for _, name in ipairs(FIELDS.permit_spec) do
+    if not ORDINARY[name] then
+      object.features[name] = spec[name]
+    end
+  end
+end
+function plain.is_plain(features, handled)
+  for name, value in pairs(features) do
+    local allowed = (handled or NONE)[name]
+    if not allowed or allowed ~= true and not allowed[value] then
+      return false
+    end
+  end
+  return true
+end
+lib[60] = plain
+end
+do
+local guest_of, guests_key = lib[8], lib[9]
+local LONGEST_NOTE = 262144 -- characters, as in all annotations of a namespace
+local CHARACTERS_PER_STEP = 5000
+local function pod_fields(holder)
+  if guest_of(holder) then
+    return 'guestpod', 'guestuid'
+  end
+  return 'pod', 'uid'
+end
+local function copy_pod(request, lease)
+  local t = call('HMGET', request, 'guestpod', 'guestuid')
+  if t[1] and t[2] and t[2] ~= '' then
+    call('HSET', lease, 'guestpod', t[1], 'guestuid', t[2])
+  end
+end
+local function is_uninvited(holder)
+  local guest = guest_of(holder)
+  if guest and INVITED == nil then
+    local note = try('GET', guests_key())
+    INVITED = type(note) == 'string' and #note <= LONGEST_NOTE and ' ' .. note .. ' '
+  end
+  if not guest or not INVITED or STEPS < 0 and #INVITED >= CHARACTERS_PER_STEP then
+    return false
+  end
+  STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
+  return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
+end
+lib[61] = copy_pod
+lib[62] = is_uninvited
+lib[63] = pod_fields
+end
+do
+local POD_NOTE_TTL = '86400000' -- flows/maintenance/pod_notes.py has the same
+local function note_pod(prefix, uid, installation)
+  if installation and uid ~= '' then
+    try('SET', prefix .. 'pod:' .. uid, installation, 'PX', POD_NOTE_TTL)
+  end
+end
+lib[64] = note_pod
+end
+do
+local set = lib[37]
+local namespace_of = lib[18]
+local LONGEST_FIELD = 50000 -- characters
+local CHARACTERS_PER_STEP = 500
+local NAMES_PER_STEP = 4
+local shares = {}
+function shares.load(object, stored, token)
+  local stamp, extra, total, sums
+  if stored and #stored <= LONGEST_FIELD then
+    stamp, extra, total, sums = string.match(stored, '^(%d+)/(%d+)/(%d+)(.*)')
+  end
+  object.shares = {
+    stored = stored or '', token = token or '', sums = stamp == token and tonumber(extra) == object.extra and sums,
+    total = total and tonumber(total), uncounted = false,
+  }
+end
+local function find(sums, namespace)
+  if #sums >= CHARACTERS_PER_STEP then
+    STEPS = STEPS - math.floor(#sums / CHARACTERS_PER_STEP)
+  end
+  local first, last = string.find(sums, ' ' .. namespace .. '=', 1, true)
+  if not first then
+    return 0, 1, 1
+  end
+  local digits = string.match(sums, '^%d*', last + 1)
+  return tonumber(digits) or 0, first, last + 1 + #digits
+end
+function shares.load_queued(object)
+  local stored = call('HGET', object.meta, 'queued') or ''
+  local waiters, words = string.match(#stored <= LONGEST_FIELD and stored or '', '^(%d+)(.*)')
+  object.shares.stored_queued, object.queued = stored, waiters and tonumber(waiters) == object.waiters and words
+  STEPS = STEPS - math.floor(#(words or '') / CHARACTERS_PER_STEP)
+end
+function shares.count(zset, weights, limit)
+  local holders = members(zset, 0, math.min(limit or LONGEST_LIST, math.max(0, STEPS) * NAMES_PER_STEP))
+  local sums, total = {}, 0
+  STEPS = STEPS - math.floor(#holders / NAMES_PER_STEP)
+  for _, holder in ipairs(holders) do
+    local namespace, permits = namespace_of(holder), weights and tonumber(call('HGET', weights, holder) or '') or 1
+    sums[namespace], total = (sums[namespace] or 0) + permits, total + permits
+  end
+  return sums, total
+end
+function shares.recount(object)
+  local state, words = object.shares, {''}
+  local sums, total = shares.count(object.leases, object.extra > 0 and object.weights)
+  for namespace, permits in pairs(sums) do
+    words[#words + 1] = namespace .. '=' .. text(permits)
+  end
+  state.sums, state.total = table.concat(words, ' '), total
+  state.uncounted = math.max(0, call('ZCARD', object.leases) + object.extra - total)
+end
+local function sums_of(object)
+  local state = object.shares
+  if not state.uncounted then
+    object.count, state.uncounted = object.count or call('ZCARD', object.leases), 0
+    if not state.sums or state.total ~= object.count + object.extra then
+      shares.recount(object)
+    end
+  end
+  return state.sums
+end
+function shares.of(object, namespace)
+  return find(sums_of(object), namespace) + object.shares.uncounted
+end
+function shares.all(object)
+  local used = {}
+  for namespace, permits in string.gmatch(sums_of(object), ' ([^ =]+)=(%d+)') do
+    used[namespace] = tonumber(permits)
+  end
+  return used
+end
+function shares.allow(object, holder, permits)
+  local count = object.count or PAGE
+  return not object.cap or count < PAGE and count + object.extra + permits <= object.cap
+    or shares.of(object, namespace_of(holder)) + permits <= object.cap
+end
+function shares.add(object, holder, permits)
+  local state = object.shares
+  if state.sums then
+    local namespace = namespace_of(holder)
+    local before, first, next_word = find(state.sums, namespace)
+    local sum = math.max(0, before + permits)
+    local word = sum > 0 and string.format(' %s=%d', namespace, sum) or ''
+    state.sums = string.sub(state.sums, 1, first - 1) .. word .. string.sub(state.sums, next_word)
+    state.total = state.total + sum - before
+  end
+end
+function shares.save(object)
+  local state, field = object.shares, ''
+  if state.sums and state.total > 0 and (state.uncounted or 0) == 0 then
+    field = string.format('%s/%d/%d%s', object.fields.token or state.token, object.extra, state.total, state.sums)
+  end
+  if field ~= state.stored then
+    set(object, 'shares', field)
+  end
+  if object.waiters > 0 or state.stored_queued then
+    field = object.queued and text(object.waiters) .. object.queued or ''
+    object.fields.queued = field ~= state.stored_queued and field or nil
+  end
+end
+function shares.note_waiter(object, holder)
+  local word = object.queued and ' ' .. namespace_of(holder)
+  if word and not string.find(object.queued .. ' ', word .. ' ', 1, true) then
+    object.queued = object.queued .. word
+  end
+end
+function shares.forget(object)
+  call('HDEL', object.meta, 'shares', 'queued')
+  shares.load(object, false, text(object.token))
+  object.queued = nil
+end
+lib[65] = shares
+end
+do
+local MEMBER = 'member ' -- the beginning of such a field
+local MEMBERS_LIMIT = 1000
+local OTHER_FIELDS = 50
+local FIELDS_PER_STEP = 20
+local function member_name(pod, uid, node, client)
+  pod = pod and string.byte(pod) ~= 47 and pod or ''
+  return (uid or '') .. ' ' .. (node or '') .. ' ' .. (client or '') .. ' ' .. pod
+end
+local function client_of(member)
+  local before, after = string.match(member, '^(%S* %S* [^ /]*)/%S*( .*)')
+  return before and before .. after or member
+end
+local function read_whole(key)
+  local count = call('HLEN', key)
+  if count > MEMBERS_LIMIT + OTHER_FIELDS then
+    error('WRONGTYPE ' .. key .. ' has more fields than a lease', 0)
+  end
+  STEPS = STEPS - math.floor(count / FIELDS_PER_STEP)
+  return weigh(call('HGETALL', key))
+end
+local function read_members(key)
+  local fields, list = read_whole(key), {}
+  for i = 1, #fields, 2 do
+    if string.sub(fields[i], 1, #MEMBER) == MEMBER then
+      list[#list + 1] = {field = fields[i], name = string.sub(fields[i], #MEMBER + 1), value = fields[i + 1]}
+    end
+  end
+  return list
+end
+local function is_crowded(key, name, remove_if_ended)
+  if call('HLEN', key) < MEMBERS_LIMIT or call('HGET', key, MEMBER .. name) then
+    return false
+  end
+  local count = 0
+  for _, member in ipairs(read_members(key)) do
+    count = count + (remove_if_ended(member) and 0 or 1)
+  end
+  return count >= MEMBERS_LIMIT
+end
+lib[66] = MEMBER
+lib[67] = MEMBERS_LIMIT
+lib[68] = client_of
+lib[69] = is_crowded
+lib[70] = member_name
+lib[71] = read_members
+lib[72] = read_whole
+end
+do
+local read_whole = lib[72]
+local lease_key, pulse_key, spare_key = lib[15], lib[19], lib[22]
+local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
+local GRACE_PERIOD = 30000
+local LONGEST_OUTAGE = 86400000
+local function read_pulse()
+  local pulse = try('GET', pulse_key())
+  local at, grace, moving = string.match(type(pulse) == 'string' and pulse or '', '^(%d+) (%d+) (%d+)$')
+  if not at then
+    return 0, 0
+  end
+  return NOW - tonumber(at) > LONGEST_SILENCE and NOW + GRACE_PERIOD or tonumber(grace), tonumber(moving)
+end
+local function write_pulse(grace, moving)
+  call('SET', pulse_key(), text(NOW) .. ' ' .. text(grace) .. ' ' .. text(moving), 'PX', LONGEST_OUTAGE)
+end
+local function copy_lease(from, to)
+  local fields = read_whole(from)
+  call('UNLINK', to)
+  call('HSET', to, unpack(fields))
+end
+local function prolong_spare(object, holder, moment)
+  if moment ~= math.huge then
+    call('HSET', spare_key(object, holder), 'ends', text(moment), 'prolonged', '0')
+    call('PEXPIREAT', spare_key(object, holder), text(moment + LONGEST_OUTAGE))
+  end
+end
+local function keep_spare(object, holder, moment)
+  if moment ~= math.huge then
+    copy_lease(lease_key(object, holder), spare_key(object, holder))
+    prolong_spare(object, holder, moment)
+  end
+end
+local function prolong_for_grace(object, holder, expiry)
+  local spare = spare_key(object, holder)
+  local t = try('HMGET', spare, 'ends', 'prolonged', 'token')
+  if tonumber(t[1] or '') ~= score_of(expiry) or not t[3] then
+    return false -- there is no copy, or it is of an earlier lease
+  end
+  local grace, moving = read_pulse()
+  local moment = math.max(t[2] == '0' and grace or 0, moving)
+  if moment <= NOW then
+    return false
+  end
+  local twin, ends = lease_key(object, holder), text(moment)
+  copy_lease(spare, twin)
+  call('HDEL', twin, 'ends', 'prolonged')
+  call('PEXPIREAT', twin, ends)
+  call('ZADD', object.leases, ends, holder)
+  call('HSET', spare, 'ends', ends, 'prolonged', '1')
+  object.ends, object.changed = false, true
+  return true
+end
+lib[73] = LONGEST_OUTAGE
+lib[74] = keep_spare
+lib[75] = prolong_for_grace
+lib[76] = prolong_spare
+lib[77] = read_pulse
+lib[78] = write_pulse
+end
+do
+local read_pulse, write_pulse = lib[77], lib[78]
+operation('pulse_note', FREES, function()
+  local moving_ms = whole(1, 'moving_ms', 0)
+  local grace, moving = read_pulse()
+  moving = math.max(moving, moving_ms > 0 and NOW + moving_ms or 0)
+  write_pulse(grace, moving)
+  return {'renewed', -1, until_moment(math.max(grace, moving))}
+end)
+end
+do
+local record = lib[35]
+local GAP = '(a client of an earlier release has defined the object during this pause, and may have got leases)'
+local pauses = {}
+function pauses.parse(stored)
+  local ends = stored and score_of(string.match(stored, '^%S*'))
+  return ends and ends > NOW and {ends = ends, stored = stored} or nil
+end
+function pauses.load(object, stored)
+  local own, inherited = pauses.parse(stored), object.inherited and pauses.parse(object.inherited.paused)
+  object.paused, object.own_pause = stored, own
+  object.pause = inherited and not (own and own.ends >= inherited.ends) and inherited or own
+end
+function pauses.detail(stored)
+  local who, reason = string.match(stored, '^%S* %S* ([^\n]*)\n(.*)')
+  return who and 'by ' .. who .. (reason ~= '' and ': ' or '') .. reason
+end
+function pauses.begin(object, stored)
+  local pause = pauses.parse(stored)
+  if pause and not (object.own_pause and object.own_pause.ends > pause.ends) then
+    call('HSET', object.meta, 'paused', stored)
+    pauses.load(object, stored)
+    record(object, 'paused', '', '', '', pauses.detail(stored))
+  end
+end
+function pauses.note_gap(object)
+  if not string.find(object.paused, GAP, 1, true) then
+    pauses.begin(object, object.paused .. (string.sub(object.paused, -1) == '\n' and '' or ' ') .. GAP)
+  end
+end
+function pauses.remove(object, who)
+  if object.paused then
+    call('HDEL', object.meta, 'paused')
+    pauses.load(object, false)
+    record(object, 'resumed', '', '', '', who and 'by ' .. who or 'its time has passed')
+  end
+end
+function pauses.both(object)
+  local inherited = object.inherited and pauses.parse(object.inherited.paused)
+  return object.own_pause and object.paused or '', inherited and inherited.stored or ''
+end
+lib[79] = pauses
+end
+do
+local record = lib[35]
+local pauses = lib[79]
+local slot_pauses = {}
+function slot_pauses.load(object, most)
+  local state = object.slots
+  state.paused, state.ended = {}, {}
+  state.lines = weigh({call('HGET', object.meta, 'slotpauses')})[1] or ''
+  local lines = string.gmatch(state.lines, '([^ ]*) ?([^\n]*)\n?')
+  for _ = 1, most do
+    local name, stored = lines()
+    if not name or name == '' then
+      break
+    end
+    state.paused[name] = state.has[name] and pauses.parse(stored)
+    state.ended[#state.ended + 1] = not state.paused[name] and name or nil
+  end
+end
+function slot_pauses.begin(object, name, stored)
+  local pause, before = pauses.parse((string.gsub(stored, '\n', '\t'))), object.slots.paused[name]
+  if not before or before.ends <= pause.ends then
+    object.slots.paused[name] = pause
+    record(object, 'paused', '', '', '', pauses.detail(stored), '', name)
+  end
+end
+function slot_pauses.remove(object, name, who)
+  if not object.slots.paused[name] then
+    return false
+  end
+  object.slots.paused[name] = nil
+  record(object, 'resumed', '', '', '', 'by ' .. who, '', name)
+  return true
+end
+function slot_pauses.ends(object)
+  local ends = {}
+  for _, pause in pairs(object.slots.paused) do
+    ends[#ends + 1] = pause.ends
+  end
+  table.sort(ends)
+  return ends
+end
+function slot_pauses.lacking_until(object, count)
+  local ends = object.slots and slot_pauses.ends(object)
+  return ends and ends[count + #ends - #object.slots.names]
+end
+function slot_pauses.save(object)
+  local state, lines, usable = object.slots, {}, {}
+  for _, name in ipairs(state.names) do
+    if state.paused[name] then
+      lines[#lines + 1] = name .. ' ' .. state.paused[name].stored
+    else
+      usable[#usable + 1] = name
+    end
+  end
+  lines = table.concat(lines, '\n')
+  if lines ~= state.lines then
+    call('HDEL', object.meta, 'slotpauses') -- first, so that the other writes work at maxmemory
+    if lines ~= '' then
+      call('HSET', object.meta, 'slotpauses', lines)
+    end
+    for _, name in ipairs(state.ended) do
+      if not state.paused[name] then
+        record(object, 'resumed', '', '', '', state.has[name] and 'its time has passed' or 'it was removed', '', name)
+      end
+    end
+    state.lines, state.ended, state.has_freed = lines, {}, true
+  end
+  return usable
+end
+lib[80] = slot_pauses
+end
+do
+local set = lib[37]
+local hold_key, lease_key = lib[10], lib[15]
+local slot_pauses = lib[80]
+local SLOTS_LIMIT = 256
+local slots = {}
+local function names_in(list)
+  local names = {}
+  for name in string.gmatch(list or '', '[^ ]+') do
+    if #names == SLOTS_LIMIT then
+      break
+    end
+    names[#names + 1] = name
+  end
+  return names
+end
+function slots.load(object, list, idle)
+  object.slots = list and {list = list, stored = idle, order = idle, names = names_in(list), has = {}} or nil
+  if list then
+    for _, name in ipairs(object.slots.names) do
+      object.slots.has[name] = true
+    end
+    slot_pauses.load(object, SLOTS_LIMIT)
+  end
+end
+function slots.named(object, list)
+  local names = names_in(list)
+  for _, name in ipairs(names) do
+    if not (object.slots and object.slots.has[name]) then
+      return nil
+    end
+  end
+  return names
+end
+function slots.idle(object)
+  local state = object.slots
+  if not state.idle then
+    local is_free, listed = {}, state.names
+    for _, name in ipairs(listed) do
+      is_free[name] = not state.paused[name]
+    end
+    for _, holder in ipairs(members(object.leases, 0, SLOTS_LIMIT)) do
+      for _, name in ipairs(names_in(weigh(call('HMGET', lease_key(object, holder), 'slots'))[1])) do
+        is_free[name], STEPS = nil, STEPS - 1
+      end
+    end
+    state.idle = {}
+    for _, names in ipairs({names_in(state.order), listed}) do
+      for _, name in ipairs(names) do
+        state.idle[#state.idle + 1] = is_free[name] and name or nil
+        is_free[name] = nil
+      end
+    end
+    state.order = table.concat(state.idle, ' ')
+  end
+  return state.idle
+end
+function slots.overlap(list, other)
+  for _, name in ipairs(names_in(list)) do
+    if string.find(' ' .. (other or '') .. ' ', ' ' .. name .. ' ', 1, true) then
+      return true
+    end
+  end
+  return false
+end
+function slots.take(object, count, holder)
+  local idle, state = slots.idle(object), object.slots
+  local former = weigh({call('HGET', hold_key(object, holder), 'slots')})[1]
+  for i = 1, former and #idle or 0 do
+    if slots.overlap(idle[i], former) then
+      table.insert(idle, 1, table.remove(idle, i))
+    end
+  end
+  state.idle = {unpack(idle, count + 1)}
+  state.order = table.concat(state.idle, ' ')
+  return table.concat(idle, ' ', 1, count)
+end
+function slots.define(object, list)
+  slots.load(object, list, object.slots and object.slots.order)
+  if list then
+    slots.note_end(object)
+  end
+end
+function slots.note_end(object)
+  object.slots.idle, object.slots.has_freed = nil, true
+end
+function slots.save(object)
+  local state = object.slots
+  state.usable = slot_pauses.save(object)
+  if state.has_freed then
+    slots.idle(object)
+  end
+  if state.order ~= state.stored then
+    set(object, 'idle', state.order)
+  end
+end
+lib[81] = slots
+end
+do
+local set = lib[37]
+local keys = lib[48]
+local pauses = lib[79]
+local plain = lib[60]
+local slots = lib[81]
+local limits = {}
+local read_hash = plain.reader{'keyed', 'permits'}
+local function read_parent(object)
+  local values, features = read_hash(object.parent)
+  local version, permits = unpack(weigh(values))
+  local _, last = string.find(features.overrides or '', ' ' .. object.key .. '=', 1, true)
+  return {
+    version = version, features = features, paused = features.paused,
+    permits = last and string.match(features.overrides, '^%d+', last + 1) or permits == '0' and features.limit
+      or permits,
+  }
+end
+function limits.load(object, limit, paused)
+  object.inherited = object.parent and read_parent(object)
+  object.limit, object.is_hidden = limit, limit and object.permits == 0
+  object.was_exposed = limit and not object.is_hidden
+  if object.is_hidden then
+    local list = weigh({object.features.slots or false})[1]
+    local stored = weigh(call('HMGET', object.meta, 'idle', 'narrowed', 'alllimit', 'allslots'))
+    object.narrowed = stored[2]
+    if list and object.narrowed == limit .. ' ' .. list then
+      object.limit, list, object.is_narrowed = stored[3], stored[4], true
+    end
+    object.permits = tonumber(object.limit) or 0
+    slots.load(object, list, stored[1])
+  end
+  pauses.load(object, paused)
+end
+local function narrow(object)
+  local state = object.slots
+  local has_pauses = state.lines ~= ''
+  if not (has_pauses or object.narrowed) or object.is_narrowed and not object.changed then
+    return
+  end
+  local limit, list = text(math.min(object.permits, #state.usable)), table.concat(state.usable, ' ')
+  call('HDEL', object.meta, 'narrowed', 'alllimit', 'allslots')
+  set(object, 'limit', limit)
+  set(object, 'slots', list)
+  if has_pauses then
+    call('HSET', object.meta, 'narrowed', limit .. ' ' .. list, 'alllimit', object.limit, 'allslots', state.list)
+  end
+end
+local function hide(object)
+  local limit = (object.slots or object.pause) and text(object.permits) or false
+  if limit == (object.limit or false) and (object.is_hidden or not limit) then
+    return
+  end
+  if not object.slots then
+    call('HDEL', object.meta, 'limit', 'slots', 'idle', 'slotpauses', 'alllimit', 'allslots')
+  end
+  set(object, 'permits', limit and '0' or text(object.permits))
+  set(object, 'limit', limit or nil)
+  object.limit, object.is_hidden, object.changed = limit, limit, true
+  if object.keyed and not object.parent then
+    keys.renew_version(object)
+  end
+end
+function limits.save(object)
+  if not object.own_pause then
+    pauses.remove(object)
+  elseif object.was_exposed then
+    pauses.note_gap(object)
+  end
+  hide(object)
+  if object.slots then
+    slots.save(object)
+    narrow(object)
+  end
+end
+lib[82] = limits
+end
+do
+local prolong_for_grace = lib[75]
+local check_types, record, save, set = lib[31], lib[35], lib[36], lib[37]
+local key_lists = lib[44]
+local MENTIONS, keys = lib[46], lib[48]
+local limits = lib[82]
+local acquire_keys, id_of, lease_key, meta_of, spare_key = lib[4], lib[12], lib[15], lib[16], lib[22]
+local plain = lib[60]
+local forget, remember = lib[39], lib[43]
+local shares = lib[65]
+local slots = lib[81]
+local EXPIRY_BATCHES = 200
+local LONGEST_CALM = 3600000
+local OBJECTS_LIMIT = 100
+local WEIGHT_OF_ENDLESS = 2 ^ 40
+local TYPES = {
+  leases = 'zset', weights = 'hash', queue = 'zset', ageing = 'zset', waiting = 'hash', events = 'stream',
+}
+local lifecycle = {}
+local STARTED = -2
+local function entry_of(object, request)
+  return object.window and request.holder .. '#' .. (request.reserved or request.id) or request.holder
+end
+local function in_use(object)
+  object.count = object.count or call('ZCARD', object.leases)
+  return object.count + object.extra
+end
+local function fits(object, holder, permits)
+  return object.epoch and not object.done and not object.pause and object.permits - in_use(object) >= permits
+    and (not object.cap or shares.allow(object, holder, permits))
+    and (not object.slots or #slots.idle(object) >= permits)
+end
+local function is_too_large(object, permits)
+  return object.permits > 0 and permits > math.min(object.permits, object.cap or permits)
+end
+local function expect_end(object, moment)
+  if moment < object.calm then
+    object.calm = moment
+    set(object, 'calm', text(moment))
+  end
+end
+local function next_expiry(object)
+  if not object.ends then
+    local first = call('ZRANGE', object.leases, '0', '0', 'WITHSCORES')
+    object.ends = first[2] and score_of(first[2]) or math.huge
+  end
+  return object.ends
+end
+local function head_of(object)
+  if object.waiters <= object.offers then
+    return false
+  elseif object.head == nil then
+    object.head = call('ZRANGE', object.queue, '0', '0')[1] or false
+  end
+  return object.head
+end
+local function drop_lease(object, holder)
+  if call('ZREM', object.leases, holder) == 0 then
+    return false
+  end
+  call('UNLINK', lease_key(object, holder), spare_key(object, holder), acquire_keys(object.meta, holder))
+  object.count = object.count and object.count - 1
+  object.ends = false
+  object.changed = true
+  local permits = object.extra > 0 and call('HGET', object.weights, holder)
+  if permits then
+    call('HDEL', object.weights, holder)
+    object.extra = object.extra - (tonumber(permits) - 1)
+    set(object, 'extra', text(object.extra))
+  end
+  if object.cap then
+    shares.add(object, holder, -tonumber(permits or 1))
+  end
+  if object.slots then
+    slots.note_end(object)
+  end
+  return true
+end
+local function return_lease(object, holder)
+  if not drop_lease(object, holder) then
+    return false
+  end
+  if object.expiries > 0 then
+    forget(object, 'expired/' .. holder)
+  end
+  return true
+end
+local function end_lease(object, holder, expiry)
+  drop_lease(object, holder)
+  local request = object.waiters > 0 and call('HGET', object.waiting, holder)
+  if request then
+    call('HDEL', object.waiting, holder)
+    object.waiters = object.waiters - 1
+    object.lapsed = true
+    record(object, 'lapsed', holder, '', '', expiry)
+  elseif not object.window then
+    object.expiries = object.expiries + 1
+    set(object, 'expiries', text(object.expiries))
+    remember(object, 'expired/' .. holder, object.epoch or '')
+    record(object, 'expired', holder, '', '', expiry)
+  end
+end
+local function expire(object)
+  for _ = 1, EXPIRY_BATCHES do
+    local due = members_between(object.leases, '-inf', text(NOW), PAGE, 'WITHSCORES')
+    for i = 1, #due, 2 do
+      if not may_go_on() then
+        return
+      end
+      if object.window or not prolong_for_grace(object, due[i], due[i + 1]) then
+        end_lease(object, due[i], due[i + 1])
+      end
+    end
+    if #due < 2 * PAGE then
+      break
+    end
+  end
+end
+local function look(object)
+  object.waiters = call('HLEN', object.waiting)
+  if object.waiters == 0 then
+    check_types(object, TYPES)
+  elseif object.cap then
+    shares.load_queued(object)
+  end
+  object.expiry_before = next_expiry(object)
+  object.head_before = head_of(object)
+  if object.expiry_before <= NOW then
+    expire(object)
+  end
+  if object.epoch and object.waiters == 0 then
+    object.calm = math.min(next_expiry(object), NOW + LONGEST_CALM)
+    set(object, 'calm', text(object.calm))
+  end
+end
+local function used_until(object)
+  local last = object.count ~= 0 and call('ZRANGE', object.leases, '-1', '-1', 'WITHSCORES')[2]
+  return math.max(score_of(last or '0'), object.waiters > 0 and NOW + WAITER_TTL or 0, object.wanted,
+    object.own_pause and object.own_pause.ends or 0)
+end
+local function renew_ttls(object, ends, spare)
+  object.kept = math.max(NOW + object.keyttl, ends) + spare
+  set(object, 'kept', end_of(object.kept))
+  key_lists.keep_until(object, object.kept, {
+    object.meta, object.leases, object.weights, object.queue, object.ageing, object.waiting, object.events,
+  })
+  keys.note_longest(object, object.span or 0)
+end
+local function keep(object)
+  local holders = in_use(object) - object.extra
+  local ttl, ends = object.keyttl, used_until(object)
+  local spare = ttl / 4
+  local is_kept = object.kept >= math.max(NOW + ttl, ends) and object.kept <= NOW + ttl + spare
+  if not is_kept or object.has_new_parts or object.waiters > 0 or (object.span or 0) > object.ttl then
+    renew_ttls(object, ends, spare)
+  elseif holders == 1 then
+    call('PEXPIREAT', object.leases, text(object.kept)) -- this may be the first lease since a while
+  end
+  local count = holders + object.waiters + (object.own_pause and 1 or 0)
+    + (object.kept == math.huge and WEIGHT_OF_ENDLESS or 0)
+  key_lists.note_use(object, count, not object.done and ends)
+end
+local function has_parent(object)
+  return object.used ~= nil or call('HGET', object.parent, 'epoch')
+end
+local function conclude(object)
+  if (object.limit or object.paused or object.pause or object.slots) and object.epoch then
+    limits.save(object)
+  end
+  if object.parent and object.epoch and (object.changed or object.used) and has_parent(object) then
+    keep(object)
+  end
+  if object.cap and object.epoch then
+    shares.save(object)
+  end
+  save(object)
+end
+local function terms_of(object)
+  if not object.terms then
+    local m = call('HMGET', object.meta, 'policy', 'bypass', 'watched', 'waited', 'longest', 'offered',
+      'guarded', 'several')
+    object.terms = {
+      policy = m[1], bypass = tonumber(m[2]) or 0, watched = tonumber(m[3]) or 0, waited = tonumber(m[4]) or 0,
+      longest = tonumber(m[5]) or 0, offered = tonumber(m[6]) or 0, guarded = tonumber(m[7]) or 0,
+      several = m[8],
+    }
+  end
+  return object.terms
+end
+local read_hash = plain.reader{
+  'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'keyed', 'kept', 'wanted', 'shares',
+}
+local function open(id, meta, use)
+  local values, features = read_hash(meta)
+  local epoch, permits, ttl, token, extra, grants, expiries, calm, keyed, kept, wanted, sums = unpack(values)
+  local object = {
+    id = id, meta = meta, leases = meta .. ':leases', weights = meta .. ':weights', queue = meta .. ':queue',
+    ageing = meta .. ':ageing', waiting = meta .. ':waiting', events = meta .. ':events', epoch = epoch,
+    permits = tonumber(permits) or 0, ttl = tonumber(ttl) or 0, token = tonumber(token) or 0,
+    extra = tonumber(extra) or 0, grants = tonumber(grants) or 0, expiries = tonumber(expiries) or 0,
+    calm = tonumber(calm) or 0, keyed = keyed, kept = score_of(kept or '0') or 0, wanted = tonumber(wanted) or 0,
+    features = features, done = features.done or false, conflict = features.conflict, cap = tonumber(features.cap),
+    keyttl = tonumber(features.keyttl) or WAITER_TTL, window = tonumber(features.window),
+    waiters = 0, changed = false, fields = {}, count = false, ends = false, offers = 0, skipped = 0,
+    has_new_spec = false,
+  }
+  keys.note_parent(object)
+  OBJECTS[#OBJECTS + 1] = object
+  OBJECTS[id] = object
+  if features.limit or features.paused or object.parent then
+    limits.load(object, features.limit, features.paused)
+  end
+  if object.cap then
+    shares.load(object, sums, token)
+  end
+  if object.calm <= NOW then
+    look(object)
+  end
+  keys.follow(object, use, lifecycle)
+  if features.maxhold and object.epoch then
+    lifecycle.review_leases(object)
+  end
+  return object
+end
+local function check_count(objects)
+  if objects > OBJECTS_LIMIT then
+    error('KONDUCTOR a request may name ' .. OBJECTS_LIMIT .. ' objects, got ' .. objects, 0)
+  end
+end
+local function object_for(use)
+  return open(id_of(KEY), KEY, use)
+end
+local function object_of_key()
+  return object_for(MENTIONS)
+end
+local function object_named(id, use)
+  return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
+end
+lib[83] = STARTED
+lib[84] = check_count
+lib[85] = conclude
+lib[86] = drop_lease
+lib[87] = end_lease
+lib[88] = entry_of
+lib[89] = expect_end
+lib[90] = fits
+lib[91] = head_of
+lib[92] = in_use
+lib[93] = is_too_large
+lib[94] = lifecycle
+lib[95] = next_expiry
+lib[96] = object_for
+lib[97] = object_named
+lib[98] = object_of_key
+lib[99] = return_lease
+lib[100] = terms_of
+end
+do
+local pod_fields = lib[63]
+local record, set = lib[35], lib[37]
+local guest_of, lease_key = lib[8], lib[15]
+local entry_of, expect_end = lib[88], lib[89]
+local shares = lib[65]
+local slots = lib[81]
+local function moment_after(ttl)
+  return ttl == 0 and math.huge or NOW + ttl
+end
+local function ttl_for(ask, object)
+  return object.window or ask.ttl < 0 and object.ttl or ask.ttl
+end
+local function moment_for(ask, object)
+  return moment_after(ttl_for(ask, object))
+end
+local function note_span(object, moment)
+  if object.parent then
+    object.span = math.max(object.span or 0, moment - NOW)
+  end
+end
+local function set_expiry(object, holder, moment)
+  local twin = lease_key(object, holder)
+  if moment == math.huge then
+    call('PERSIST', twin)
+    call('ZADD', object.leases, '+inf', holder)
+  else
+    call('PEXPIREAT', twin, text(moment))
+    call('ZADD', object.leases, text(moment), holder)
+    expect_end(object, moment)
+  end
+  note_span(object, moment)
+  object.ends = false
+  object.changed = true
+end
+local function set_permits(object, holder, permits, before)
+  if permits == 1 then
+    call('HDEL', object.weights, holder)
+  else
+    call('HSET', object.weights, holder, text(permits))
+  end
+  object.extra = object.extra + permits - before
+  object.has_new_parts = true
+  if object.cap then
+    shares.add(object, holder, permits - before)
+  end
+  set(object, 'extra', text(object.extra))
+end
+local function add_lease(object, holder, moment)
+  if call('ZADD', object.leases, 'NX', end_of(moment), holder) == 0 then
+    return false
+  end
+  object.count = object.count and object.count + 1
+  object.ends = object.ends and math.min(object.ends, moment)
+  if object.cap then
+    shares.add(object, holder, 1)
+  end
+  if guest_of(holder) then
+    set(object, 'shared', '1')
+  end
+  note_span(object, moment)
+  expect_end(object, moment)
+  return true
+end
+local function owner_fields(ask, claimed)
+  local fields = claimed and {'claim', '1'} or {}
+  local pod, uid = pod_fields(ask.holder)
+  if ask.pod ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = pod, ask.pod
+  end
+  if ask.uid ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = uid, ask.uid
+  end
+  if ask.node ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'node', ask.node
+  end
+  if ask.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+  end
+  return fields
+end
+local function count_transition(object, holder)
+  local m = call('HMGET', object.meta, 'last', 'transitions')
+  if m[1] ~= holder then
+    set(object, 'last', holder)
+    if m[1] then
+      set(object, 'transitions', text((tonumber(m[2]) or 0) + 1))
+    end
+  end
+end
+local function grant_fields(ask)
+  local fields = {}
+  if ask.pod ~= '' and ask.pod ~= ask.holder then
+    fields[#fields + 1], fields[#fields + 2] = 'pod', ask.pod
+  end
+  if ask.since then
+    fields[#fields + 1], fields[#fields + 2] = 'waited', text(math.max(0, NOW - ask.since))
+  end
+  return fields
+end
+local function describe_lease(object, ask, permits, moment, claimed)
+  object.token = math.max(object.token + 1, NOW_US)
+  object.grants = object.grants + 1
+  if string.sub(object.id, 1, 6) == 'lease/' then
+    count_transition(object, ask.holder)
+  end
+  local holder, token, count = entry_of(object, ask), text(object.token), text(permits)
+  local ends = end_of(moment)
+  if permits ~= 1 then
+    set_permits(object, holder, permits, 1)
+  end
+  local twin = lease_key(object, holder)
+  call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(ask, object)),
+    'request', ask.id, unpack(owner_fields(ask, claimed)))
+  local named = object.slots and slots.take(object, permits, holder)
+  if named then
+    call('HSET', twin, 'slots', named)
+  end
+  if moment ~= math.huge then
+    call('PEXPIREAT', twin, ends)
+  end
+  set(object, 'token', token)
+  set(object, 'grants', text(object.grants))
+  record(object, 'granted', ask.holder, token, count, ends, '', named, grant_fields(ask))
+  return token
+end
+local function grant(object, ask, permits, moment, claimed)
+  add_lease(object, entry_of(object, ask), moment)
+  return describe_lease(object, ask, permits, moment, claimed)
+end
+lib[101] = add_lease
+lib[102] = describe_lease
+lib[103] = grant
+lib[104] = moment_after
+lib[105] = moment_for
+lib[106] = set_expiry
+lib[107] = set_permits
+lib[108] = ttl_for
+end
+do
+local LONGEST_OUTAGE = lib[73]
+local client_of = lib[68]
+local acquire_keys = lib[4]
+local acquires = {}
+local function entry(member, moment)
+  return client_of(member) .. '\n' .. (moment == math.huge and 'inf' or string.format('%017.0f', moment)) .. '\n'
+    .. member
+end
+function acquires.clear(lease)
+  call('UNLINK', acquire_keys(lease.object.meta, lease.holder))
+end
+function acquires.end_of(lease, member)
+  local by_end = acquire_keys(lease.object.meta, lease.holder)
+  return score_of(call('ZSCORE', by_end, member) or '')
+end
+function acquires.at(lease, rank)
+  local by_end = acquire_keys(lease.object.meta, lease.holder)
+  local row = weigh(call('ZRANGE', by_end, text(rank), text(rank), 'WITHSCORES'))
+  return row[1] and {name = row[1], ends = score_of(row[2])}
+end
+function acquires.before(lease, moment)
+  local by_end = acquire_keys(lease.object.meta, lease.holder)
+  return members_between(by_end, '(' .. text(NOW), '(' .. end_of(moment), LONGEST_ARGS)
+end
+function acquires.beginning_with(lease, prefix, limit)
+  local _, by_client = acquire_keys(lease.object.meta, lease.holder)
+  local entries = read_pages(limit, function(from, count)
+    return call('ZRANGE', by_client, '(' .. prefix .. '\127', '[' .. prefix, 'BYLEX', 'REV', 'LIMIT', from, count)
+  end)
+  local list = {}
+  for _, stored in ipairs(entries) do
+    local ends, name = string.match(stored, '^[^\n]*\n([^\n]*)\n(.*)')
+    list[#list + 1] = score_of(ends or '') and {name = name, ends = score_of(ends)} or nil
+  end
+  return list
+end
+function acquires.of_client(lease, client, limit)
+  return acquires.beginning_with(lease, client .. '\n', limit)
+end
+function acquires.put(lease, member, moment)
+  local by_end, by_client = acquire_keys(lease.object.meta, lease.holder)
+  local before = acquires.end_of(lease, member)
+  if before then
+    call('ZREM', by_client, entry(member, before))
+  end
+  if moment then
+    call('ZADD', by_end, end_of(moment), member)
+    call('ZADD', by_client, '0', entry(member, moment))
+  elseif before then
+    call('ZREM', by_end, member)
+  end
+  return before ~= nil
+end
+function acquires.put_all(lease, client, moment)
+  for _, acquire in ipairs(acquires.of_client(lease, client, LONGEST_ARGS)) do
+    if may_go_on() then
+      acquires.put(lease, acquire.name, moment)
+    end
+  end
+end
+function acquires.keep(lease)
+  local last = acquires.at(lease, -1)
+  for _, key in ipairs({acquire_keys(lease.object.meta, lease.holder)}) do
+    if last and last.ends == math.huge then
+      call('PERSIST', key)
+    elseif last then
+      call('PEXPIREAT', key, text(last.ends + LONGEST_OUTAGE))
+    end
+  end
+end
+lib[109] = acquires
+end
+do
+local acquires = lib[109]
+local keep_spare, prolong_spare, read_pulse = lib[74], lib[76], lib[77]
+local moment_after, set_expiry = lib[104], lib[106]
+local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[66], lib[67], lib[68],
+  lib[69], lib[70], lib[71]
+local lease_key, spare_key = lib[15], lib[22]
+local return_lease = lib[99]
+local recall, remember = lib[42], lib[43]
+local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
+local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
+local SHOWN_OF_A_CLIENT = 20
+local membership = {}
+function membership.read(object, holder)
+  local key = lease_key(object, holder)
+  local t = weigh(call('HMGET', key, 'token', 'ttl', 'permits', 'claim', 'request', 'guestpod', 'guestuid', 'pod',
+    'uid', 'node', 'client', 'shared', 'hold', 'slots', 'listed', 'adopted'))
+  local pod, uid = t[6] or t[8], t[7] or t[9]
+  local member = not t[12] and member_name(pod, uid, t[10], t[11])
+  return t[1] and {
+    object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
+    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13], slots = t[14],
+    listed = t[15], adopted = t[16], only_client = member and client_of(member), only_member = not t[15] and member,
+  } or nil
+end
+function membership.set(lease, field, value)
+  local spare = spare_key(lease.object, lease.holder)
+  for _, key in ipairs({lease.key, try('HGET', spare, 'token') == lease.token and spare or nil}) do
+    if value then
+      call('HSET', key, field, value)
+    else
+      call('HDEL', key, field)
+    end
+  end
+end
+local function end_of_lease(lease)
+  return score_of(call('ZSCORE', lease.object.leases, lease.holder) or '0')
+end
+local function end_of_client(lease, client)
+  if lease.only_client then
+    return lease.only_client == client and end_of_lease(lease) or nil
+  end
+  return score_of(call('HGET', lease.key, MEMBER .. client) or '')
+end
+local function with_grace(name, ends)
+  local is_in_pod = string.byte(name) ~= 32
+  return ends and (ends <= NOW and is_in_pod and math.max(read_pulse()) or ends) or 0
+end
+local function living_clients(lease)
+  local clients = {}
+  for _, field in ipairs(read_members(lease.key)) do
+    local ends = with_grace(field.name, score_of(field.value) or 0)
+    clients[#clients + 1] = ends > NOW and {name = field.name, ends = ends} or nil
+  end
+  return clients
+end
+local function last_acquire_end(lease, client)
+  local last = acquires.of_client(lease, client, 1)[1]
+  return last and last.ends
+end
+local function reconcile(lease, client)
+  local ends, last = end_of_client(lease, client), last_acquire_end(lease, client)
+  if ends == last then
+    return ends
+  elseif last then
+    acquires.put_all(lease, client, ends)
+  else
+    acquires.put(lease, client, ends)
+  end
+  acquires.keep(lease)
+  return ends
+end
+local function list_acquires(lease)
+  if lease.listed then
+    return
+  end
+  acquires.clear(lease) -- an earlier release leaves the lists behind when it ends a lease
+  if lease.only_member then
+    acquires.put(lease, lease.only_member, end_of_lease(lease))
+    call('HSET', lease.key, 'client', string.match(lease.only_client, '^%S* %S* (%S*)') or '')
+  end
+  for _, field in ipairs(lease.only_member and {} or read_members(lease.key)) do
+    local client, ends = client_of(field.name), score_of(field.value) or 0
+    if client ~= field.name then
+      acquires.put(lease, field.name, ends)
+      call('HDEL', lease.key, field.field)
+      call('HSET', lease.key, MEMBER .. client, end_of(math.max(ends, end_of_client(lease, client) or 0)))
+    end
+  end
+  call('HSET', lease.key, 'listed', '1', 'request', '')
+  lease.listed, lease.only_member = true, false
+  acquires.keep(lease)
+  if lease.uid or not lease.only_client then
+    keep_spare(lease.object, lease.holder, end_of_lease(lease))
+  end
+end
+function membership.share(lease)
+  if lease.only_client then
+    list_acquires(lease)
+    local ends = end_of_lease(lease)
+    call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node', 'client')
+    call('HSET', lease.key, 'shared', '1', MEMBER .. lease.only_client, end_of(ends))
+    lease.only_client = false
+    keep_spare(lease.object, lease.holder, ends)
+  end
+end
+local function last_client(lease, floor)
+  local last = call('HLEN', lease.key) > FEW_FIELDS and acquires.at(lease, -1)
+  if last then
+    local name = client_of(last.name)
+    local ends = with_grace(name, reconcile(lease, name))
+    if ends > NOW and math.max(ends, floor) + SLACK >= end_of_lease(lease) then
+      return {name = name, ends = ends}, true
+    end
+  end
+  last = nil
+  for _, client in ipairs(living_clients(lease)) do
+    last = last and last.ends >= client.ends and last or client
+  end
+  return last, false
+end
+function membership.prolong(lease, moment)
+  if moment > end_of_lease(lease) then
+    set_expiry(lease.object, lease.holder, moment)
+    prolong_spare(lease.object, lease.holder, moment)
+  end
+end
+function membership.settle(lease)
+  local floor = lease.hold and moment_after(lease.ttl) or 0
+  local last, is_close = last_client(lease, floor)
+  local moment = math.max(floor, last and last.ends or 0)
+  if moment <= NOW then
+    return_lease(lease.object, lease.holder)
+    return false
+  elseif is_close then
+    membership.prolong(lease, moment)
+  else
+    set_expiry(lease.object, lease.holder, moment)
+    keep_spare(lease.object, lease.holder, moment)
+  end
+  return true
+end
+local function update_client(lease, client, before)
+  local ends = last_acquire_end(lease, client)
+  acquires.keep(lease)
+  if not lease.only_client then
+    membership.set(lease, MEMBER .. client, ends and end_of(ends))
+    if ends and ends >= (before or 0) then
+      membership.prolong(lease, ends)
+      return true
+    end
+    return membership.settle(lease)
+  end
+  ends = with_grace(client, ends)
+  if ends <= NOW then
+    return not return_lease(lease.object, lease.holder)
+  end
+  set_expiry(lease.object, lease.holder, ends)
+  if lease.uid then
+    keep_spare(lease.object, lease.holder, ends)
+  end
+  return true
+end
+local function forget_ended(lease)
+  local first = acquires.at(lease, 0)
+  if first and with_grace(first.name, first.ends) <= NOW then
+    local client = client_of(first.name)
+    reconcile(lease, client)
+    if with_grace(client, acquires.end_of(lease, first.name)) <= NOW then
+      acquires.put(lease, first.name, nil)
+    end
+    if not last_acquire_end(lease, client) then
+      membership.set(lease, MEMBER .. client, nil)
+    end
+  end
+end
+function membership.renew(lease, member, moment)
+  local client = client_of(member)
+  list_acquires(lease)
+  if client ~= lease.only_client then
+    membership.share(lease)
+  end
+  local before = reconcile(lease, client)
+  local was_listed = acquires.put(lease, member, moment)
+  update_client(lease, client, before)
+  if not lease.only_client then
+    prolong_spare(lease.object, lease.holder, end_of_lease(lease)) -- it is due another grace period, whatever its end
+  end
+  if not was_listed then
+    lease.object.changed = true
+    forget_ended(lease)
+  end
+  return not before
+end
+function membership.renew_all(lease, moment)
+  for _, name in ipairs(lease.listed and acquires.before(lease, moment) or {}) do
+    if may_go_on() then
+      acquires.put(lease, name, moment)
+    end
+  end
+  acquires.keep(lease)
+  for _, client in ipairs(living_clients(lease)) do
+    membership.set(lease, MEMBER .. client.name, end_of(math.max(moment, client.ends)))
+  end
+  membership.prolong(lease, moment)
+end
+function membership.leave(lease, member, whole_client)
+  local client = client_of(member)
+  whole_client = whole_client or client == member
+  if member == lease.only_member or whole_client and client == lease.only_client then
+    return not return_lease(lease.object, lease.holder), true
+  elseif lease.only_member or lease.only_client and client ~= lease.only_client then
+    return true, false
+  end
+  list_acquires(lease)
+  local before = reconcile(lease, client)
+  if not before or not whole_client and not acquires.put(lease, member, nil) then
+    return true, false
+  elseif whole_client then
+    acquires.put_all(lease, client, nil)
+  end
+  lease.object.changed = true
+  return update_client(lease, client, before), true
+end
+function membership.leave_pod(lease, uid)
+  list_acquires(lease)
+  local found = acquires.beginning_with(lease, uid .. ' ', LONGEST_ARGS)
+  local has_left, is_done = false, {}
+  for _, member in ipairs(#found > 0 and call('HLEN', lease.key) > FEW_FIELDS and found or read_members(lease.key)) do
+    local client = client_of(member.name)
+    if string.match(client, '^%S*') == uid and not is_done[client] then
+      is_done[client], has_left = true, true
+      acquires.put_all(lease, client, nil)
+      membership.set(lease, MEMBER .. client, nil)
+    end
+  end
+  acquires.keep(lease)
+  return not has_left or membership.settle(lease), has_left
+end
+function membership.note_left(object, holder, member)
+  remember(object, 'released/' .. holder .. '\n' .. member, text(NOW))
+end
+function membership.left_at(object, holder, member)
+  return tonumber(recall(object, 'released/' .. holder .. '\n' .. member) or '') or 0
+end
+function membership.has_client(lease, member)
+  local client = client_of(member)
+  return with_grace(client, end_of_client(lease, client)) > NOW
+end
+function membership.pods(lease)
+  local uids = {}
+  for _, client in ipairs(lease.only_client and {{name = lease.only_client}} or living_clients(lease)) do
+    uids[string.match(client.name, '^%S*')] = true
+  end
+  return uids
+end
+function membership.any_client(lease)
+  local last = not lease.only_client and last_client(lease, math.huge)
+  return lease.only_client or last and last.name or nil
+end
+function membership.is_crowded(lease, member)
+  return not lease.only_client and is_crowded(lease.key, client_of(member), function(field)
+    if with_grace(field.name, score_of(field.value) or 0) <= NOW then
+      membership.set(lease, field.field, nil)
+      return true
+    end
+    return false
+  end)
+end
+function membership.list(lease)
+  local clients = lease.only_client and {{name = lease.only_client}} or living_clients(lease)
+  local names, room = {}, MEMBERS_LIMIT - #clients
+  for _, client in ipairs(clients) do
+    local listed = lease.listed and may_go_on() and acquires.of_client(lease, client.name, SHOWN_OF_A_CLIENT + 1) or {}
+    local living = {}
+    for _, acquire in ipairs(listed) do
+      living[#living + 1] = with_grace(acquire.name, acquire.ends) > NOW and acquire.name or nil
+    end
+    if #living == 0 or #living > math.min(SHOWN_OF_A_CLIENT, room + 1) then
+      living = {client.name}
+    end
+    room = room - (#living - 1)
+    names[#names + 1] = table.concat(living, '\n')
+  end
+  return names
+end
+lib[110] = membership
+end
+do
+local MEMBERS_LIMIT = lib[67]
+local membership = lib[110]
+local STEPS_LISTED = 100
+local LEFT_LISTED = 20
+local LINES_PER_STEP = 20
+local hold_pods = {}
+local function lines_of(list)
+  local lines = {}
+  for line in string.gmatch(list or '', '[^\n]+') do
+    if #lines == 2 * MEMBERS_LIMIT then
+      break
+    end
+    lines[#lines + 1] = line
+  end
+  STEPS = STEPS - math.floor(#lines / LINES_PER_STEP)
+  return lines
+end
+local function read(hold, except)
+  local pods = {}
+  for _, line in ipairs(lines_of(hold.pods)) do
+    local uid, name, state, index, step = string.match(line, '^(%S*) (%S*) (%S*) (%S*) (.*)')
+    if uid and uid ~= except then
+      pods[#pods + 1] = {uid = uid, name = name, state = state, index = index, step = step}
+    end
+  end
+  return pods
+end
+local function write(hold, pods)
+  local lines = {}
+  for i, pod in ipairs(pods) do
+    lines[i] = table.concat({pod.uid, pod.name, pod.state, pod.index, pod.step}, ' ')
+  end
+  hold.pods = lines[1] and table.concat(lines, '\n')
+end
+function hold_pods.update(hold)
+  local is_member, pods, left = hold.pods and hold.lease and membership.pods(hold.lease) or {}, {}, 0
+  for _, pod in ipairs(read(hold)) do
+    local is_listed = true
+    if pod.state == 'replacing' then
+      is_listed = (tonumber(hold.asked) or 0) + CLAIM_WINDOW > NOW
+    elseif is_member[pod.uid] then
+      pod.state = 'joined'
+    elseif left < LEFT_LISTED then
+      pod.state, left = 'left', left + 1
+    else
+      is_listed, hold.unlisted = false, '1'
+    end
+    pods[#pods + 1] = is_listed and pod or nil
+  end
+  write(hold, pods)
+end
+function hold_pods.put(hold, ask, state)
+  local before, pods, at = hold.pods, read(hold), 1
+  while pods[at] and pods[at].uid ~= ask.uid do
+    at = at + 1
+  end
+  pods[at] = {uid = ask.uid, name = string.match(ask.pod, '^%S*'), state = state, index = ask.index, step = ask.step}
+  write(hold, pods)
+  return hold.pods ~= before
+end
+function hold_pods.strike(hold, uid)
+  local before, pods = hold.pods, read(hold, uid)
+  write(hold, pods)
+  for _, pod in ipairs(pods) do
+    if pod.state ~= 'replacing' then
+      return false
+    end
+  end
+  return hold.pods ~= before and not hold.unlisted
+end
+function hold_pods.predecessor(hold, ask)
+  local names = {}
+  for _, pod in ipairs(ask.step ~= '' and read(hold) or {}) do
+    if pod.state == 'joined' and pod.uid == ask.uid then
+      return nil
+    elseif pod.state == 'joined' and pod.step == ask.step and pod.index == ask.index then
+      names[#names + 1] = pod.name
+    end
+  end
+  return #names >= ask.parallelism and names[1] or nil
+end
+function hold_pods.is_replaced(hold, uid)
+  for _, pod in ipairs(read(hold)) do
+    if pod.uid == uid then
+      return hold_pods.predecessor(hold, {uid = uid, step = pod.step, index = pod.index, parallelism = 1}) ~= nil
+    end
+  end
+  return false
+end
+function hold_pods.place_of(hold, step)
+  for place, line in ipairs(lines_of(hold.steps)) do
+    if string.match(line, '^%S* (.*)') == step then
+      return place
+    end
+  end
+  return nil
+end
+function hold_pods.add_step(hold, job, step)
+  if not hold_pods.place_of(hold, step) and #lines_of(hold.steps) < STEPS_LISTED then
+    hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step
+  end
+end
+lib[111] = hold_pods
+end
+do
+local hold_pods = lib[111]
+local HISTORY_LENGTH = lib[27]
+local legacy = lib[3]
+local membership = lib[110]
+local hold_key, holds_key, meta_of, split_id = lib[10], lib[11], lib[16], lib[24]
+local lifecycle, object_named = lib[94], lib[97]
+local FIELDS, records = lib[1], lib[2]
+local slots = lib[81]
+local WEEK = 604800000
+local KEPT, SHOWN = 1000, 50 -- records of an object with all its keys
+local COMPLETE = {Opened = true, JobEnded = true, Unknown = true} -- outcomes that leave no run to continue
+local ERA = 2 ^ 42 -- more ms than any clock shows
+local SCORE_LEAD = 1000 -- ms by which pods that join at once may push a score ahead of the clock
+local STORED = {'asked', 'checked'}
+for i = 1, #FIELDS.hold do
+  STORED[#STORED + 1] = FIELDS.hold[i]
+end
+local hold_records = {}
+local function entry(hold)
+  return hold.lock .. '\n' .. hold.holder
+end
+local function key_of(lock, holder)
+  return hold_key({meta = meta_of(lock)}, holder)
+end
+local function index_of(lock)
+  return meta_of(split_id(lock) or lock) .. ':holds'
+end
+function hold_records.is_complete(hold)
+  return COMPLETE[hold.outcome or '']
+end
+function hold_records.tend(hold, score)
+  hold.seen = score
+  if score then
+    call('ZADD', holds_key(), text(score), entry(hold))
+    call('PEXPIRE', holds_key(), WEEK)
+  else
+    call('ZREM', holds_key(), entry(hold))
+  end
+end
+local function read(lock, holder)
+  local hold = {stored = records.load(key_of(lock, holder), STORED)}
+  for name, value in pairs(hold.stored) do
+    hold[name] = value
+  end
+  hold.lock, hold.holder = lock, holder
+  return hold
+end
+local function write(hold)
+  for _, name in ipairs(STORED) do
+    if hold[name] and hold[name] ~= hold.stored[name] then
+      call('HSET', key_of(hold.lock, hold.holder), name, hold[name])
+    elseif not hold[name] and hold.stored[name] then
+      call('HDEL', key_of(hold.lock, hold.holder), name)
+    end
+    hold.stored[name] = hold[name]
+  end
+end
+local function read_entry(listed)
+  local lock, holder = string.match(listed, '^([^\n]*)\n?(.*)')
+  return read(lock, holder)
+end
+local function rank_of(hold)
+  local moment = tonumber(hold.ended or hold.since) or NOW
+  if hold.state == 'active' then
+    return moment + ERA
+  end
+  return hold_records.is_complete(hold) and moment - ERA or moment
+end
+function hold_records.save(hold, ttl)
+  local index = index_of(hold.lock)
+  ttl, hold.since = ttl or WEEK, hold.since or text(NOW)
+  write(hold)
+  call('PEXPIRE', key_of(hold.lock, hold.holder), text(ttl))
+  call('ZADD', index, text(rank_of(hold)), entry(hold))
+  if call('PTTL', index) < ttl then
+    call('PEXPIRE', index, text(ttl))
+  end
+  if call('ZCARD', index) > KEPT then
+    local oldest = read_entry(members(index, 0, 1)[1])
+    call('ZREMRANGEBYRANK', index, 0, 0)
+    if oldest.state ~= 'active' then
+      call('UNLINK', key_of(oldest.lock, oldest.holder))
+    end
+  end
+end
+function hold_records.activate(hold)
+  local lease = hold.lease
+  if hold.state ~= 'active' then
+    hold.granted = text(NOW)
+  end
+  hold.state, hold.outcome, hold.ended, hold.overtakenby = 'active', nil, nil, nil
+  hold.token, hold.slots = lease.token, lease.slots
+  hold.room = text(math.max(0, hold.object.permits - (lease.permits or 1)))
+end
+local function grants_of(object)
+  if not object.past_grants or object.past_grants.token ~= object.token then
+    object.past_grants = {token = object.token}
+    local from = '-'
+    for _ = 1, 2 * tonumber(HISTORY_LENGTH), PAGE do
+      local page = call('XRANGE', object.events, from, '+', 'COUNT', PAGE)
+      for _, row in ipairs(page) do
+        local event, words = {}, weigh(row[2])
+        for i = 1, #words, 2 do
+          event[words[i]] = words[i + 1]
+        end
+        event.at, from, STEPS = tonumber(string.match(row[1], '^%d+')), '(' .. row[1], STEPS - 1
+        object.past_grants[#object.past_grants + 1] = event.type == 'granted' and event or nil
+      end
+      if #page < PAGE then
+        break
+      end
+    end
+  end
+  return object.past_grants
+end
+local function overtaker_of(hold)
+  local token, ended, room = tonumber(hold.token) or 0, tonumber(hold.ended) or 0, tonumber(hold.room) or 0
+  for _, grant in ipairs(grants_of(hold.object)) do
+    local is_later = (tonumber(grant.token) or 0) > token and grant.at + SCORE_LEAD >= ended
+    if is_later and grant.holder ~= hold.holder
+      and ((tonumber(grant.permits) or 1) > room or slots.overlap(grant.slots, hold.slots)) then
+      return grant.holder
+    end
+  end
+  if hold.slots and hold.lease and not slots.overlap(hold.lease.slots, hold.slots) then
+    return 'other slots than ' .. hold.slots .. ' (paused, taken or removed)'
+  end
+  return nil
+end
+local function may_be_overtaken(hold)
+  return hold.ended and hold.steps and not hold.overtakenby and not hold_records.is_complete(hold)
+end
+local function update_state(hold)
+  local is_held = hold.lease and hold.lease.hold
+  if (is_held and hold.token ~= hold.lease.token) or (hold.seen and not hold.token) then
+    hold.unlisted, hold.token = '1', '0' -- 0.2.0 has begun it, or the record is lost
+    hold_pods.add_step(hold, '', '')
+  end
+  if is_held then
+    hold_records.activate(hold)
+  elseif hold.seen then
+    local last_held, is_superseded = legacy.read_hold_score(hold.seen)
+    hold.state, hold.ended = is_superseded and 'superseded' or 'lost', hold.ended or text(last_held)
+  elseif hold.state and hold.state ~= 'waiting' and not hold.outcome then -- a controller of 0.2.0 has ended it
+    hold.state, hold.outcome, hold.ended, hold.overtakenby = 'finished', 'Unknown', hold.ended or text(NOW), nil
+  end
+end
+local function forget_loss(hold)
+  local epoch = hold.object.epoch and tonumber(lifecycle.former_epoch(hold.object))
+  local lost_at = hold.seen and legacy.read_hold_score(hold.seen) or tonumber(hold.ended)
+  if epoch and lost_at and lost_at < math.floor(epoch / 1000) then
+    hold.state = hold.outcome and 'finished' or 'waiting'
+    hold_records.tend(hold, nil)
+  end
+end
+function hold_records.load(object, holder)
+  local hold = read(object.id, holder)
+  local is_live = score_of(call('ZSCORE', object.leases, holder) or '0') > NOW
+  hold.object, hold.lease = object, is_live and membership.read(object, holder) or nil
+  hold.seen = tonumber(call('ZSCORE', holds_key(), entry(hold)) or '')
+  update_state(hold)
+  if hold.state == 'superseded' then
+    forget_loss(hold)
+  end
+  hold_pods.update(hold)
+  if may_be_overtaken(hold) and hold.checked ~= text(object.token) then
+    hold.overtakenby, hold.checked = overtaker_of(hold), text(object.token)
+  end
+  if hold.stored.state then
+    write(hold)
+  elseif hold.state then
+    hold_records.save(hold)
+  end
+  return hold
+end
+function hold_records.tabulate(object, limit)
+  local index, rows = index_of(object.id), {}
+  for _, listed in ipairs(members(index, 0, math.min(limit, SHOWN), 'REV')) do
+    local hold = read_entry(listed)
+    local is_listed = hold.state and index_of(hold.lock) == index
+    local has_pods = string.find(hold.pods or '', ' joined ', 1, true)
+    if is_listed and (has_pods or not hold_records.is_complete(hold)) and may_go_on() then
+      hold = hold_records.load(object_named(hold.lock), hold.holder)
+      local is_queued = call('HGET', hold.object.waiting, hold.holder)
+      is_listed = hold.state ~= 'waiting' or hold.ended or hold.lease or is_queued -- else its pods have gone
+    end
+    if is_listed then
+      rows[#rows + 1] = hold
+    else
+      call('ZREM', index, listed)
+    end
+  end
+  return records.tabulate(rows, FIELDS.hold)
+end
+function hold_records.restore(row)
+  local known = read(row.lock, row.holder)
+  if known.granted or (row.state == 'waiting' and not row.ended) then
+    return
+  end
+  row.stored = known.stored
+  hold_records.save(row)
+  if row.state ~= 'waiting' and not row.outcome then
+    hold_records.tend(row, row.state == 'superseded' and legacy.superseded_score() or tonumber(row.ended) or NOW)
+  end
+end
+lib[112] = hold_records
+end
+do
+local hold_pods = lib[111]
+local hold_records = lib[112]
+local record = lib[35]
+local legacy = lib[3]
+local member_name = lib[70]
+local membership = lib[110]
+local holds_key = lib[11]
+local holds = {}
+function holds.let_go(hold, why)
+  hold.object.changed = true
+  if hold.state == 'active' then
+    call('HDEL', hold.lease.key, 'hold')
+    hold.lease.hold, hold.ended = false, text(NOW)
+    if not membership.settle(hold.lease) then
+      record(hold.object, 'released', hold.holder, hold.token, '', why)
+    end
+  end
+end
+function holds.finish(hold, outcome, ttl)
+  holds.let_go(hold, 'its hold has ended')
+  hold.state, hold.outcome = hold.state == 'active' and 'finished' or hold.state, outcome
+  if hold_records.is_complete(hold) then
+    hold.overtakenby = nil
+  end
+  hold_records.tend(hold, nil)
+  hold_records.save(hold, ttl)
+end
+function holds.supersede(object, holder, run)
+  local hold = hold_records.load(object, holder)
+  holds.let_go(hold, 'its hold was superseded')
+  hold.state, hold.outcome, hold.token = 'superseded', nil, hold.token or '0'
+  hold.run = hold.run or run
+  hold_records.tend(hold, legacy.superseded_score())
+  hold_records.save(hold)
+end
+function holds.wait_again(hold, anew)
+  if hold_records.is_complete(hold) then
+    hold.since, hold.steps, anew = nil, nil, true
+  end
+  if anew then
+    hold.ended, hold.overtakenby, hold.pods, hold.unlisted = nil, nil, nil, nil
+  end
+  hold.state, hold.outcome, hold.object.changed = 'waiting', nil, true
+  hold_records.tend(hold, nil)
+end
+local function is_out_of_turn(hold, ask)
+  if not hold.overtakenby or (hold.run and hold.run ~= ask.run) then
+    return false
+  end
+  local place = ask.step ~= '' and hold_pods.place_of(hold, ask.step)
+  if place == 1 then
+    return false
+  end
+  return hold.run or place -- without a run, a new name may be the next run's first step
+end
+local function obstacle(hold, ask)
+  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= ask.hold
+  if needs_rerun and hold.state == 'superseded' then
+    return 'superseded'
+  elseif is_out_of_turn(hold, ask) then
+    return 'lost', {overtaken_by = hold.overtakenby}
+  elseif needs_rerun then
+    return 'lost'
+  end
+  local predecessor = hold_pods.predecessor(hold, ask)
+  local is_draining = hold.state == 'waiting' and not hold.ended and hold.lease and hold.lease.token == hold.token
+  if predecessor or is_draining then
+    hold.asked = text(NOW)
+    hold.object.changed = hold_pods.put(hold, ask, 'replacing') or hold.object.changed
+    hold_records.save(hold)
+    return 'probing', {predecessor = predecessor}
+  end
+  return nil
+end
+function holds.objection(ask)
+  for _, item in ipairs(ask.items) do
+    if not item.object.window then
+      item.hold = hold_records.load(item.object, ask.holder)
+      local code, remarks = obstacle(item.hold, ask)
+      if code then
+        ask.remarks = remarks
+        return code, item.object, code == 'probing' and PROBE_WINDOW or nil
+      end
+    end
+  end
+  return nil
+end
+function holds.lacking(ask)
+  local items = {}
+  for _, item in ipairs(ask.items) do
+    if not item.hold or item.hold.state ~= 'active' then
+      items[#items + 1] = item
+    end
+  end
+  return #items > 0 and items or ask.items
+end
+function holds.queue(hold, ask)
+  if hold.state ~= 'active' and not hold.lease then
+    if hold.state ~= 'waiting' then
+      holds.wait_again(hold, false)
+    end
+    if not hold.ended then
+      hold.run = ask.run
+    end
+    hold_records.save(hold)
+  end
+end
+function holds.join(hold, ask)
+  local lease = hold.lease
+  if hold.overtakenby or hold_records.is_complete(hold) then -- this is the first step of a run
+    hold.since, hold.steps = nil, nil
+    if lease.token ~= hold.token then
+      hold.pods, hold.unlisted = nil, nil
+    end
+  end
+  if not lease.hold then
+    membership.share(lease)
+    call('HSET', lease.key, 'hold', '1')
+    lease.hold = true
+    membership.settle(lease)
+  end
+  hold.run = ask.run
+  hold_pods.add_step(hold, ask.job, ask.step)
+  hold_pods.put(hold, ask, 'joined')
+  hold_records.activate(hold)
+  hold_records.tend(hold, math.max(NOW, (hold.seen or 0) + 1))
+  hold_records.save(hold)
+end
+function holds.of_pod(object, ask)
+  for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
+    local lease = membership.read(object, holder)
+    if lease and lease.hold and membership.has_client(lease, member_name(ask.pod, ask.uid, ask.node)) then
+      return holder
+    end
+  end
+  return nil
+end
+lib[113] = holds
+end
+do
+local hold_records = lib[112]
+local holds = lib[113]
+local record, set = lib[35], lib[37]
+local membership = lib[110]
+local lease_key = lib[15]
+local in_use, lifecycle = lib[92], lib[94]
+local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
+local REVIEWED = 1000 -- further leases become overdue when they are renewed
+local max_hold = {}
+local function mark(object, holder)
+  local lease = membership.read(object, holder)
+  membership.set(lease, 'overdue', text(NOW))
+  record(object, 'overdue', holder, lease.token, '', object.features.maxhold)
+  if lease.hold then
+    holds.finish(hold_records.load(object, holder), 'MaxHoldExceeded')
+  end
+end
+function max_hold.check(object, holder)
+  local limit = tonumber(object.features.maxhold)
+  local times = limit and call('HMGET', lease_key(object, holder), 'since', 'overdue', 'hold') or {}
+  local since, overdue = tonumber(times[1] or ''), tonumber(times[2] or '')
+  if overdue and not times[3] then -- functions of earlier releases let a hold take up an overdue lease
+    return math.min(overdue, NOW)
+  elseif not since then
+    return math.huge
+  elseif since + limit > NOW then
+    return since + limit
+  end
+  mark(object, holder)
+  return NOW
+end
+function max_hold.is_out_of_time(object, holder)
+  return max_hold.check(object, holder) + STOP_TIME <= NOW
+end
+function max_hold.next_moment(object)
+  local limit = object.epoch and tonumber(object.features.maxhold)
+  return limit and in_use(object) > 0 and (object.oldest or 0) + limit or math.huge
+end
+function lifecycle.review_leases(object)
+  local limit = tonumber(object.features.maxhold)
+  object.oldest = tonumber(call('HGET', object.meta, 'oldest') or '') or 0
+  if not limit or object.oldest + limit > NOW then
+    return
+  end
+  local oldest = NOW
+  for _, holder in ipairs(members(object.leases, 0, REVIEWED)) do
+    if not may_go_on() then
+      return
+    end
+    local moment = max_hold.check(object, holder)
+    if moment > NOW then
+      oldest = math.min(oldest, moment - limit)
+    end
+  end
+  object.oldest = oldest
+  set(object, 'oldest', text(oldest))
+end
+lib[114] = max_hold
+end
+do
+local set = lib[37]
+local legacy = lib[3]
+local newest = {}
+do
+  function newest.of(object)
+    if not object.newest then
+      local note = weigh({call('HGET', object.meta, 'latest')})[1]
+      local time, work, stops, holder = string.match(note or '', '^(%d+) (%S*) (%d*) (.*)$')
+      object.newest = {time = tonumber(time or '0'), work = work or '', stops = stops or '', holder = holder or ''}
+    end
+    return object.newest
+  end
+  function newest.put(object, ask, stops)
+    object.newest = {time = ask.time, work = ask.work, stops = stops, holder = ask.holder}
+    set(object, 'latest', text(ask.time) .. ' ' .. ask.work .. ' ' .. stops .. ' ' .. ask.holder)
+    object.changed = true
+  end
+  function newest.is_before(time, other)
+    return (legacy.is_from_kubernetes(time) and time + 999 or time) < other
+  end
+  function newest.supersedes(object, time)
+    return object.conflict and object.conflict ~= 'Skip' and (time or 0) > 0
+      and newest.is_before(time, newest.of(object).time)
+  end
+  function newest.stops(object, token)
+    return object.conflict == 'Replace' and newest.of(object).stops == token
+  end
+end
+lib[115] = newest
+end
+do
+local copy_pod, is_uninvited = lib[61], lib[62]
+local record, wake = lib[35], lib[38]
+local read_members = lib[71]
+local guest_of, is_parked, lease_key, request_key, wake_key = lib[8], lib[14], lib[15], lib[20], lib[26]
+local entry_of, object_named = lib[88], lib[97]
+local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
+local LONGEST_ITEMS = 50000 -- characters
+local CHARACTERS_PER_STEP = 500
+local PROMOTED_AT_ONCE = 1000
+local function order_of(request)
+  local band = request.aged <= NOW and 0 or 1001 - request.priority
+  return text(band * BAND + request.seq)
+end
+local function read_request(id)
+  local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
+    'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format',
+    'competitor', 'hold', 'winner')
+  if not r[1] then
+    return nil
+  end
+  local request = {
+    id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
+    aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
+    look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
+    work = r[18] or '', format = r[19], competitor = r[20], hold = r[21], winner = r[22],
+  }
+  STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
+  for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
+    local object, permits = string.match(item, '^(.-)=(%d+)$')
+    request.items[#request.items + 1] = object and {id = object, permits = tonumber(permits)}
+  end
+  return request
+end
+local function followers_of(id)
+  local followers = {}
+  for _, follower in ipairs(call('HGET', request_key(id), 'followed') and read_members(request_key(id)) or {}) do
+    followers[#followers + 1] = call('HGET', request_key(follower.name), 'holder') and follower or nil
+  end
+  return followers
+end
+local function waiter_row(request, id)
+  for _, item in ipairs(request and request.items or {}) do
+    if item.id == id then
+      return {
+        object = id, holder = request.holder, request = request.id, permits = text(item.permits),
+        priority = text(request.priority), since = text(request.since), pod = request.pod,
+      }
+    end
+  end
+  return nil
+end
+local function wake_followers(id)
+  for _, follower in ipairs(followers_of(id)) do
+    wake(follower.name, 'look')
+  end
+end
+local function forget_waiter(object, holder)
+  if call('HDEL', object.waiting, holder) == 1 then
+    object.waiters = object.waiters - 1
+    object.changed = true
+  end
+end
+local function leave_queue(object, holder, keep_mark)
+  call('ZREM', object.queue, holder)
+  call('ZREM', object.ageing, holder)
+  object.head = nil
+  if not keep_mark then
+    forget_waiter(object, holder)
+  end
+end
+local function confirm(object, holder, request)
+  call('HDEL', lease_key(object, holder), 'claim')
+  forget_waiter(object, holder)
+  if request then
+    if guest_of(holder) then
+      copy_pod(request_key(request), lease_key(object, holder))
+    end
+    wake_followers(request)
+    call('UNLINK', request_key(request), wake_key(request))
+  end
+end
+local function gone_from(id, told)
+  local left = call('PTTL', wake_key(id))
+  if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
+    return nil
+  elseif call('HGET', request_key(id), 'slow') then
+    return math.huge
+  end
+  local called = NOW + call('PTTL', request_key(id)) - WAITER_TTL
+  return math.max(called, told) + BLOCKED_AFTER
+end
+local function is_dead(object, id)
+  if not object.lapsed or id == CALLER or is_parked(id) then
+    return false
+  end
+  local planned = tonumber(call('HGET', request_key(id), 'look') or '') or 0
+  local silent_for = WAITER_TTL - call('PTTL', request_key(id))
+  return planned > 0 and planned + CLAIM_WINDOW <= NOW or silent_for >= HEARTBEAT + CLAIM_WINDOW
+    or (gone_from(id, 0) or math.huge) <= NOW
+end
+local function invite_back(id)
+  wake(id, 'look')
+  try('HSET', request_key(id), 'slow', '1')
+end
+local function mentions(request, object)
+  for _, item in ipairs(request.items) do
+    if item.id == object.id then
+      return true
+    end
+  end
+  return false
+end
+local function is_too_old(object, request)
+  return object.slots and not request.format and not is_parked(request.id)
+end
+local function skip(object, holder, why)
+  leave_queue(object, holder)
+  record(object, why and 'ejected' or 'abandoned', holder, '', '', why)
+  object.skipped = object.skipped + 1
+end
+local function request_of(object, holder)
+  local id = call('HGET', object.waiting, holder)
+  local request = id and read_request(id)
+  local is_known = request and mentions(request, object)
+  local why = is_known and is_too_old(object, request) and 'its client is too old for slots: upgrade it'
+  if why then
+    try('HSET', request_key(id), 'cancelled', '1')
+  elseif is_known and (request.followed or not is_dead(object, id)) and not is_uninvited(holder) then
+    return request
+  end
+  skip(object, holder, why)
+  for _, item in ipairs(is_known and request.items or {}) do
+    local other = object_named(item.id)
+    local entry = entry_of(other, request)
+    if call('HGET', other.waiting, entry) == id then
+      skip(other, entry)
+    end
+  end
+  if request then
+    invite_back(id)
+  end
+  return nil
+end
+local function promote(object)
+  if object.promoted then
+    return
+  end
+  object.promoted = true
+  for _, holder in ipairs(members_between(object.ageing, '-inf', text(NOW), PROMOTED_AT_ONCE)) do
+    if not may_go_on() then
+      return
+    end
+    local score = call('ZSCORE', object.queue, holder)
+    call('ZREM', object.ageing, holder)
+    if score then
+      call('ZADD', object.queue, text(math.fmod(tonumber(score), BAND)), holder)
+      object.head = nil
+    end
+  end
+end
+lib[116] = confirm
+lib[117] = followers_of
+lib[118] = forget_waiter
+lib[119] = gone_from
+lib[120] = invite_back
+lib[121] = is_too_old
+lib[122] = leave_queue
+lib[123] = order_of
+lib[124] = promote
+lib[125] = read_request
+lib[126] = request_of
+lib[127] = waiter_row
+lib[128] = wake_followers
+end
+do
+local namespace_of = lib[18]
+local head_of, terms_of = lib[91], lib[100]
+local request_of = lib[126]
+local shares = lib[65]
+local BACKFILL_SCAN = 128
+local function is_blocked(object, namespace, passed)
+  return passed[namespace] and passed[namespace].blocker or shares.of(object, namespace) >= object.cap
+end
+local function are_all_blocked(object, passed)
+  for namespace in string.gmatch(object.queued or '', '%S+') do
+    if not is_blocked(object, namespace, passed) then
+      return false
+    end
+  end
+  return object.queued and true
+end
+local function note_queued(object, seen, rank)
+  local before, total = shares.count(object.queue, nil, rank)
+  local words = {''}
+  for namespace in pairs(before) do
+    seen[namespace] = true
+  end
+  for namespace in pairs(seen) do
+    words[#words + 1] = namespace
+  end
+  object.queued = total == rank and table.concat(words, ' ') or nil
+end
+local function next_holder(object, rank, passed)
+  if not object.cap then
+    return rank == 0 and head_of(object) or rank > 0 and call('ZRANGE', object.queue, rank, rank)[1], rank
+  elseif not head_of(object) or are_all_blocked(object, passed) then
+    return nil
+  end
+  local seen, first = {}, rank
+  while may_go_on() do
+    local page = members(object.queue, rank, PAGE)
+    for i, holder in ipairs(page) do
+      local namespace = namespace_of(holder)
+      if not seen[namespace] then
+        if not is_blocked(object, namespace, passed) then
+          return holder, rank + i - 1
+        end
+        seen[namespace] = true
+      end
+    end
+    if #page < PAGE then
+      note_queued(object, seen, first)
+      break
+    end
+    rank = rank + PAGE
+  end
+  return nil
+end
+local function permits_of(request, object)
+  for _, item in ipairs(request.items) do
+    if item.id == object.id then
+      return item.permits
+    end
+  end
+end
+local function next_contender(object, rank, passed)
+  while may_go_on() do
+    local holder, at = next_holder(object, rank, passed)
+    if not holder then
+      break
+    end
+    local request = request_of(object, holder)
+    if request and shares.allow(object, holder, permits_of(request, object)) then
+      return request, at
+    elseif request then
+      local namespace = namespace_of(holder)
+      local count = passed[namespace] and passed[namespace].count + 1 or 1
+      local may_pass = terms_of(object).policy == 'Backfill' and request.aged > NOW and count < BACKFILL_SCAN
+      passed[namespace] = {count = count, blocker = not may_pass and request}
+    end
+    rank = request and at + 1 or at
+  end
+  return nil
+end
+local function has_contender(object, holder)
+  if not object.cap or not head_of(object) then
+    return head_of(object)
+  end
+  local passed = {}
+  return next_contender(object, 0, passed) or passed[namespace_of(holder)] or STEPS < 0
+end
+lib[129] = BACKFILL_SCAN
+lib[130] = has_contender
+lib[131] = next_contender
+end
+do
+local record, set, wake = lib[35], lib[37], lib[38]
+local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
+local drop_lease, entry_of, head_of, object_named, terms_of = lib[86], lib[88], lib[91], lib[97], lib[100]
+local forget_waiter, gone_from, invite_back, read_request = lib[118], lib[119], lib[120], lib[125]
+local CHECK_AFTER = 10 -- ms from a grant until scripts check that its message was taken
+local GUARD_INTERVAL = 100 -- ms after which a guard looks, in case that no script runs until then
+local CHECKED_AT_ONCE = 500
+local TESTED_AT_ONCE = 128
+local function take_back(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    local holder = entry_of(object, request)
+    local t = call('HMGET', lease_key(object, holder), 'request', 'claim')
+    if t[1] == request.id and t[2] and drop_lease(object, holder) then
+      forget_waiter(object, holder)
+      record(object, 'returned', request.holder, '', '', 'its waiter is gone')
+      object.lapsed = true
+      object.skipped = object.skipped + 1
+      terms_of(object).guarded = 0
+    end
+  end
+  call('UNLINK', wake_key(request.id))
+  invite_back(request.id)
+end
+local function check_grants(object)
+  local terms = terms_of(object)
+  local first = terms.offered
+  if first == 0 or first + CHECK_AFTER > NOW or object.undecided then
+    return
+  end
+  object.undecided = math.huge
+  terms.offered = object.offers > 0 and NOW or 0 -- a request for several objects may have been granted just now
+  local claims = members_between(object.leases, text(first + CLAIM_WINDOW), text(NOW + CLAIM_WINDOW),
+    CHECKED_AT_ONCE, 'WITHSCORES')
+  for i = 1, #claims, 2 do
+    local id = call('HGET', object.waiting, claims[i])
+    local gone = id and gone_from(id, tonumber(call('HGET', request_key(id), 'told') or '') or 0)
+    local request = gone and gone <= NOW and read_request(id)
+    if request and not request.followed then
+      take_back(request)
+    elseif gone and gone < math.huge and not request then
+      object.undecided = math.min(object.undecided, gone)
+      terms.offered = math.min(terms.offered > 0 and terms.offered or NOW, tonumber(claims[i + 1]) - CLAIM_WINDOW)
+    end
+  end
+  set(object, 'offered', text(terms.offered))
+end
+local function note_offer(object, request)
+  local terms = terms_of(object)
+  object.offers = object.offers + 1
+  if terms.offered == 0 then
+    terms.offered = NOW
+    set(object, 'offered', text(NOW))
+  end
+  if request.look == terms.guarded then
+    terms.guarded = 0
+  end
+end
+local function test_next(object)
+  if object.skipped == 0 then
+    return
+  end
+  for _, holder in ipairs(members(object.queue, 0, math.min(2 * object.skipped, TESTED_AT_ONCE))) do
+    local id = call('HGET', object.waiting, holder)
+    if id and id ~= CALLER and call('PTTL', wake_key(id)) < 0 then
+      local planned = tonumber(call('HGET', request_key(id), 'look') or '') or 0
+      wake(id, 'watch ' .. text(planned > NOW and planned - NOW or -1))
+    end
+  end
+end
+local function call_guard(object)
+  if object.offers == 0 or not head_of(object) then
+    return false
+  end
+  local key = object.meta .. ':guard'
+  if object ~= CALLER_AT and terms_of(object).guarded <= NOW and call('PTTL', key) < 0 then
+    call('RPUSH', key, 'watch ' .. text(CHECK_AFTER))
+    call('PEXPIRE', key, WAITER_TTL)
+  end
+  return true
+end
+local function stand_guard(object, ms)
+  local terms = terms_of(object)
+  if terms.offered == 0 then
+    return ms
+  end
+  local left = terms.guarded - NOW
+  local soon, least = GUARD_INTERVAL, GUARD_INTERVAL - object.waiters / 2
+  if object.offers > 0 or left <= 0 then
+    soon, least = CHECK_AFTER, 0
+  elseif object.undecided and object.undecided < math.huge then
+    soon, least = math.max(CHECK_AFTER, object.undecided - NOW), 0
+  end
+  if left > least and left <= soon or ms >= 0 and ms <= soon then
+    return ms
+  end
+  try('HSET', object.meta, 'guarded', text(NOW + soon))
+  return soon
+end
+lib[132] = call_guard
+lib[133] = check_grants
+lib[134] = note_offer
+lib[135] = stand_guard
+lib[136] = test_next
+end
+do
+local next_contender = lib[131]
+local record, set, wake = lib[35], lib[37], lib[38]
+local guest_of, lease_key, namespace_of, request_key = lib[8], lib[15], lib[18], lib[20]
+local newest = lib[115]
+local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[88], lib[89], lib[90], lib[93],
+  lib[97], lib[100]
+local is_too_old, leave_queue, order_of, promote = lib[121], lib[122], lib[123], lib[124]
+local shares = lib[65]
+local slot_pauses = lib[80]
+local function narrowest_first(request)
+  local items = {}
+  for i, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    local share = math.min(1, item.permits / math.max(1, object.permits))
+    items[i] = {object = object, permits = item.permits, weight = object.parent and share + 1 or share}
+  end
+  table.sort(items, function(one, other)
+    return one.weight > other.weight or one.weight == other.weight and one.object.id < other.object.id
+  end)
+  return items
+end
+local function stands_in(object, request)
+  return object.waiters > 0 and call('HGET', object.waiting, entry_of(object, request)) == request.id
+end
+local function is_placed(request)
+  for _, item in ipairs(request.items) do
+    if stands_in(object_named(item.id), request) then
+      return true
+    end
+  end
+  return false
+end
+local function mark_waiter(object, request)
+  object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), request.id)
+  if object.epoch then
+    expect_end(object, 0)
+  end
+end
+local function enter_queue(object, request, permits)
+  local holder = entry_of(object, request)
+  call('ZADD', object.queue, order_of(request), holder)
+  call('ZADD', object.ageing, text(request.aged), holder)
+  object.head = nil
+  object.promoted = object.promoted and request.aged > NOW
+  mark_waiter(object, request)
+  shares.note_waiter(object, holder)
+  if object.epoch and guest_of(holder) then
+    set(object, 'shared', '1')
+  end
+  if object.epoch and object.cap and #request.items > 1 then
+    terms_of(object).several = '1'
+    set(object, 'several', '1')
+  end
+  record(object, 'queued', request.holder, '', text(permits), 'seq=' .. text(request.seq) .. ' priority=' ..
+    text(request.priority))
+end
+local function is_held_back(object, request)
+  if object.waiters > 0 then
+    promote(object)
+  end
+  local passed = {}
+  local first = next_contender(object, 0, passed)
+  local own = object.cap and passed[namespace_of(request.holder)]
+  return own and own.blocker and tonumber(order_of(own.blocker)) < tonumber(order_of(request)), first
+end
+local function has_turn(object, request)
+  local is_behind, first = is_held_back(object, request)
+  if is_behind then
+    return false
+  elseif not first or entry_of(object, first) == entry_of(object, request) then
+    return STEPS >= 0
+  end
+  return tonumber(order_of(request)) < tonumber(order_of(first))
+    or terms_of(object).policy == 'Backfill' and first.aged > NOW
+end
+local function is_capped(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    if object.pause or slot_pauses.lacking_until(object, item.permits)
+      or object.cap and (not shares.allow(object, request.holder, item.permits) or is_held_back(object, request)) then
+      return true
+    end
+  end
+  return false
+end
+local function has_waiting_hold(object, places)
+  for _, holder in ipairs(#places > 1 and may_go_on() and members(object.leases, 0, PAGE) or {}) do
+    local is_hold = may_go_on() and call('HGET', lease_key(object, holder), 'hold')
+    for _, item in ipairs(is_hold and places or {}) do
+      if item.object ~= object and call('ZSCORE', item.object.queue, holder) then
+        return true
+      end
+    end
+  end
+  return false
+end
+local function places_for(request, at)
+  local places = {}
+  for i, item in ipairs(narrowest_first(request)) do
+    places[i] = item
+    local object = item.object
+    if not fits(object, request.holder, item.permits) or (object ~= at and not has_turn(object, request)) then
+      if (request.moves or 0) < #request.items or is_capped(request) or has_waiting_hold(object, places) then
+        return {item}
+      end
+      return places
+    end
+  end
+  return {}
+end
+local function sticking_point(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    local needs_key = object.keyed and not object.parent
+    if not object.epoch or needs_key or object.done or is_too_large(object, item.permits)
+      or newest.supersedes(object, request.time) or is_too_old(object, request) then
+      return object
+    end
+    local holder = entry_of(object, request)
+    local waiter = object.waiters > 0 and call('HGET', object.waiting, holder)
+    if waiter ~= request.id and (waiter or call('ZSCORE', object.leases, holder)) then
+      return object
+    end
+  end
+  return nil
+end
+local function move(request, places, cause)
+  local belongs, has_left, has_entered = {}, false, false
+  for _, item in ipairs(places) do
+    belongs[item.object] = true
+  end
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    if not belongs[object] and stands_in(object, request) then
+      leave_queue(object, entry_of(object, request))
+      record(object, 'moved', entry_of(object, request), '', '', cause.id)
+      has_left = true
+    end
+  end
+  for _, item in ipairs(places) do
+    if not stands_in(item.object, request) then
+      leave_queue(item.object, entry_of(item.object, request))
+      enter_queue(item.object, request, item.permits)
+      has_entered = true
+    end
+  end
+  if has_entered then
+    call('HINCRBY', request_key(request.id), 'moves', 1)
+  end
+  return has_left or has_entered
+end
+local function settle(request, at)
+  if #request.items == 1 then
+    return fits(at, request.holder, request.items[1].permits), false
+  end
+  local stuck = sticking_point(request)
+  if stuck then
+    move(request, {}, stuck)
+    wake(request.id, 'look')
+    return false, true
+  end
+  local places = places_for(request, at)
+  return #places == 0, #places > 0 and STEPS >= 0 and move(request, places, places[#places].object)
+end
+lib[137] = enter_queue
+lib[138] = is_placed
+lib[139] = mark_waiter
+lib[140] = places_for
+lib[141] = settle
+lib[142] = stands_in
+lib[143] = sticking_point
+end
+do
+local pod_fields = lib[63]
+local note_awaited, record, wake = lib[33], lib[35], lib[38]
+local key_lists = lib[44]
+local MEMBER, MEMBERS_LIMIT = lib[66], lib[67]
+local is_parked, lease_key, request_key, sequence_key, wake_key = lib[14], lib[15], lib[20], lib[21], lib[26]
+local entry_of, object_named, terms_of = lib[88], lib[97], lib[100]
+local enter_queue, is_placed, places_for, stands_in = lib[137], lib[138], lib[140], lib[142]
+local records = lib[2]
+local followers_of, leave_queue, read_request, wake_followers = lib[117], lib[122], lib[125], lib[128]
+local function leave_queues(request)
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    local holder = entry_of(object, request)
+    if call('HGET', object.waiting, holder) == request.id then
+      leave_queue(object, holder)
+    end
+    key_lists.unwant(object, request.id)
+  end
+end
+local function take_place(ask, object, rival)
+  local old = read_request(rival)
+  leave_queues(old)
+  wake_followers(rival)
+  call('UNLINK', request_key(rival), wake_key(rival))
+  ask.seq, ask.since, ask.aged = old.seq, old.since, old.aged
+  record(object, 'replaced', ask.holder, '', '', '')
+end
+local function asks_the_same(ask, request)
+  local permits = {}
+  for _, item in ipairs(request.items) do
+    permits[item.id] = item.permits
+  end
+  for _, item in ipairs(ask.items) do
+    if permits[item.id] ~= item.permits then
+      return false
+    end
+  end
+  return #ask.items == #request.items
+end
+local function drop_outdated(ask)
+  local known = ask.is_known and read_request(ask.id)
+  if known and not asks_the_same(ask, known) then
+    take_place(ask, ask.items[1].object, ask.id)
+  end
+end
+local function leader_of(ask)
+  for _, item in ipairs(ask.items) do
+    local id = string.sub(item.id, 1, 5) ~= 'once/' and call('HGET', item.object.waiting, entry_of(item.object, ask))
+    local leader = id and id ~= ask.id and id ~= 'pod/' .. ask.uid and read_request(id)
+    if leader and asks_the_same(ask, leader) then
+      return leader, item.object
+    end
+  end
+  return nil
+end
+local function pass_place(id)
+  local followers = followers_of(id)
+  local request, heir = followers[1] and read_request(id), followers[1] and read_request(followers[1].name)
+  for _, item in ipairs(request and heir and request.items or {}) do
+    local object = object_named(item.id)
+    if stands_in(object, request) and call('ZSCORE', object.queue, request.holder) then
+      leave_queue(object, request.holder)
+      enter_queue(object, heir, item.permits)
+    end
+  end
+  wake_followers(id)
+end
+local function use_reservation(ask)
+  local parked = 'pod/' .. ask.uid
+  for _, item in ipairs(ask.uid ~= '' and not is_parked(ask.id) and ask.items or {}) do
+    local object = item.object
+    local entry = object.window and entry_of(object, {holder = ask.holder, id = parked})
+    if entry and call('HGET', lease_key(object, entry), 'claim') then
+      ask.reserved = parked
+    elseif entry and call('HGET', object.waiting, entry) == parked and read_request(parked) then
+      take_place(ask, object, parked)
+    end
+  end
+end
+local function challenge(ask, object, rival)
+  if rival == 'pod/' .. ask.uid then
+    take_place(ask, object, rival)
+    return nil, -1
+  elseif is_parked(rival) then
+    return 'probing', PROBE_WINDOW
+  end
+  local p = call('HMGET', request_key(rival), 'probe', 'probed', 'answered')
+  if p[3] == ask.id then
+    return 'duplicate', -1
+  end
+  if p[1] ~= ask.id then
+    call('HSET', request_key(rival), 'probe', ask.id, 'probed', text(NOW))
+    wake(rival, 'probe')
+    return 'probing', PROBE_WINDOW
+  end
+  local left = tonumber(p[2]) + PROBE_WINDOW - NOW
+  if left > 0 then
+    return 'probing', left
+  end
+  take_place(ask, object, rival)
+  return nil, -1
+end
+local function conflict_fields(ask)
+  return records.append({}, {
+    time = text(ask.time), work = ask.work, competitor = ask.competitor, hold = ask.competitor and ask.hold and '1',
+  })
+end
+local function optional_fields(ask)
+  local fields = ask.time and conflict_fields(ask) or {}
+  if ask.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+  end
+  return fields
+end
+local function keep_request(ask)
+  local key = request_key(ask.id)
+  local known = read_request(ask.id)
+  if not known then
+    local bypass = math.huge
+    local names = {}
+    for i, item in ipairs(ask.items) do
+      bypass = math.min(bypass, item.object.epoch and terms_of(item.object).bypass or MAX_BYPASS)
+      names[i] = item.id .. '=' .. text(item.permits)
+    end
+    if not ask.seq then
+      ask.seq, ask.since, ask.aged = call('INCR', sequence_key()), NOW, NOW + bypass
+      if ask.seq == 1 then
+        call('PEXPIRE', sequence_key(), WAITER_TTL)
+      end
+    end
+    local pod, uid = pod_fields(ask.holder)
+    call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
+      'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
+      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, 'format', '4', unpack(optional_fields(ask)))
+    known = ask
+  else
+    local probe = call('HGET', key, 'probe')
+    if probe then
+      call('HSET', key, 'answered', probe)
+      call('HDEL', key, 'probe', 'probed')
+    end
+  end
+  local ttl = is_parked(ask.id) and PARKED_TTL or WAITER_TTL
+  call('PEXPIRE', key, ttl)
+  call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
+  return known
+end
+local function follow(ask, leader, object)
+  local key = request_key(leader.id)
+  if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
+    take_place(ask, object, leader.id)
+    return nil
+  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. ask.id) then
+    return 'probing' -- it asks again until its holder has the lease
+  end
+  ask.seq, ask.since, ask.aged = leader.seq, leader.since, leader.aged
+  keep_request(ask)
+  if call('HSET', key, 'followed', '1', MEMBER .. ask.id, ask.member) > 0 then
+    record(object, 'joined', ask.holder, '', '', ask.pod)
+  end
+  return is_parked(ask.id) and 'probing' or 'queued'
+end
+local function await_creation(object)
+  for _, key in ipairs({object.queue, object.ageing, object.waiting}) do
+    call('PEXPIRE', key, WAITER_TTL)
+  end
+  note_awaited(object)
+end
+local function places_of(ask, request)
+  if ask.missing or #ask.items == 1 then
+    return ask.missing or ask.items
+  elseif is_placed(request) then
+    return {}
+  end
+  local places = places_for(request)
+  return #places > 0 and places or {ask.items[1]}
+end
+local function join_queues(ask, request)
+  for _, item in ipairs(places_of(ask, request)) do
+    local object = item.object
+    if item.is_new or not call('ZSCORE', object.queue, entry_of(object, ask)) then
+      enter_queue(object, request, item.permits)
+    end
+    if not object.epoch then
+      await_creation(object)
+    end
+  end
+  for _, item in ipairs(#ask.items > 1 and ask.items or {}) do
+    key_lists.want(item.object, ask.id)
+  end
+end
+lib[144] = await_creation
+lib[145] = challenge
+lib[146] = drop_outdated
+lib[147] = follow
+lib[148] = join_queues
+lib[149] = keep_request
+lib[150] = leader_of
+lib[151] = leave_queues
+lib[152] = conflict_fields
+lib[153] = pass_place
+lib[154] = use_reservation
+end
+do
+local FIELDS, records = lib[1], lib[2]
+local WEEK = 604800000
+local KEPT, SHOWN = 1000, 50
+local competitors = {}
+local function keys_of(object)
+  return object.meta .. ':competitors', object.meta .. ':competed'
+end
+function competitors.clear(object)
+  call('UNLINK', keys_of(object))
+end
+function competitors.get(object, name)
+  local hash, index = keys_of(object)
+  local stored = weigh({call('HGET', hash, name)})[1]
+  local time, hold, winner = string.match(stored or '', '^(%d+) (%S*) (.*)$')
+  if not time or score_of(call('ZSCORE', index, name) or '0') + WEEK < NOW then
+    return nil
+  end
+  return {name = name, time = tonumber(time), hold = hold ~= '' and hold, winner = winner ~= '' and winner}
+end
+function competitors.put(object, competitor)
+  local hash, index = keys_of(object)
+  local stored = text(tonumber(competitor.time) or 0) .. ' ' .. (competitor.hold or '') .. ' '
+  call('HSET', hash, competitor.name, stored .. (competitor.winner or ''))
+  call('ZADD', index, text(NOW), competitor.name)
+  if call('ZCARD', index) > KEPT then
+    call('HDEL', hash, members(index, 0, 1)[1])
+    call('ZREMRANGEBYRANK', index, 0, 0)
+  end
+  call('PEXPIRE', hash, WEEK)
+  call('PEXPIRE', index, WEEK)
+  object.changed = true
+end
+function competitors.tabulate(object, limit)
+  local _, index = keys_of(object)
+  local rows = {}
+  for _, name in ipairs(members(index, 0, math.min(limit, SHOWN), 'REV')) do
+    local competitor = competitors.get(object, name)
+    if competitor then
+      competitor.time = competitor.time > 0 and text(competitor.time)
+      rows[#rows + 1] = competitor
+    end
+  end
+  return records.tabulate(rows, FIELDS.competitor)
+end
+lib[155] = competitors
+end
+do
+local competitors = lib[155]
+local leader_of = lib[150]
+local legacy = lib[3]
+local newest = lib[115]
+local read_request = lib[125]
+local memory_key, recall = lib[40], lib[42]
+local POD_MEMORY = 86400000
+local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
+local ages = {}
+function ages.contested(ask)
+  local items = {}
+  for _, item in ipairs(ask.items) do
+    items[#items + 1] = item.object.conflict and item.object.epoch and item or nil
+  end
+  return items
+end
+local function time_of_request(ask, items, since)
+  local time = since or NOW
+  for _, item in ipairs(since and {} or items) do
+    time = math.max(time, newest.of(item.object).time + 1)
+  end
+  if legacy.is_from_kubernetes(time) then
+    time = time + 1
+  end
+  if ask.work ~= '' then
+    time = tonumber(recall(items[1].object, 'asked/' .. ask.work) or '') or time
+    call('SET', memory_key(items[1].object, 'asked/' .. ask.work), text(time), 'PX', POD_MEMORY)
+  end
+  return time
+end
+local function dated(items, name)
+  for _, item in ipairs(items) do
+    local competitor = competitors.get(item.object, name)
+    if competitor and competitor.time > 0 then
+      return competitor
+    end
+  end
+  return nil
+end
+local function continues(hold, ask)
+  if hold.lease or hold.seen or call('HGET', hold.object.waiting, hold.holder) then
+    return true
+  end
+  return ask.run and ask.run == (hold.run or ask.run) and UNFINISHED_RUN[hold.outcome or 'Failed']
+end
+local function time_of_hold(ask, items)
+  local continued = {}
+  for _, item in ipairs(items) do
+    continued[#continued + 1] = item.hold and continues(item.hold, ask) and item or nil
+  end
+  local time = (dated(continued, ask.work) or ask).time
+  for _, item in ipairs(items) do
+    local latest = newest.of(item.object)
+    if latest.holder == ask.holder then -- 0.2.0 may have dated it by another of its Jobs
+      time = math.max(time, latest.time)
+    end
+  end
+  return time
+end
+function ages.identify(ask)
+  local items = ages.contested(ask)
+  if #items == 0 or ask.competitor then
+    return
+  end
+  local known, own = ask.is_known and read_request(ask.id), ask.work ~= '' and dated(items, ask.work)
+  ask.own_work, ask.competitor = ask.work, ask.work
+  ask.time = own and own.time or ask.time or known and known.time or time_of_request(ask, items, known and known.since)
+  ask.work = own and own.hold or ask.work
+  if ask.hold then
+    ask.work = string.gsub(ask.holder, '%s', '+')
+    ask.competitor, ask.time = ask.work, time_of_hold(ask, items)
+  end
+  for _, item in ipairs(ask.competitor ~= '' and items or {}) do
+    local stored = competitors.get(item.object, ask.competitor)
+    if not stored or stored.time ~= ask.time then
+      competitors.put(item.object, {name = ask.competitor, time = ask.time})
+    end
+  end
+  local first = not ask.hold and (leader_of(ask) or known and known.competitor and known)
+  if first then
+    ask.time, ask.work = first.time or first.since, first.work
+  end
+end
+function ages.note_member(ask)
+  for _, item in ipairs(ask.own_work ~= '' and ages.contested(ask) or {}) do
+    competitors.put(item.object, {name = ask.own_work, time = ask.time, hold = ask.work})
+  end
+end
+lib[156] = ages
+end
+do
+local ages = lib[156]
+local competitors = lib[155]
+local conflict_fields, leave_queues = lib[152], lib[151]
+local holds = lib[113]
+local record, wake = lib[35], lib[38]
+local legacy = lib[3]
+local membership = lib[110]
+local request_key = lib[20]
+local newest = lib[115]
+local read_request, wake_followers = lib[125], lib[128]
+local memory_key, recall = lib[40], lib[42]
+local WEEK = 604800000
+local conflicts = {}
+local function holder_of(object)
+  return members(object.leases, 0, 1)[1]
+end
+local function entrants_key(object)
+  return object.meta .. ':entrants'
+end
+local function winner_over(object, request)
+  local holder, latest = holder_of(object), newest.of(object)
+  if holder == request.holder or not request.time then
+    return nil
+  elseif object.conflict == 'Skip' then
+    return (request.work == '' or request.work ~= latest.work) and holder or nil
+  end
+  return newest.supersedes(object, request.time) and latest.holder or nil
+end
+local function earlier_winner(object, ask)
+  local competitor = competitors.get(object, ask.competitor or '')
+  if competitor and (ask.final or ask.hold or not recall(object, 'told/' .. ask.uid)) then
+    return competitor.winner
+  end
+  return nil
+end
+local function record_loss(object, request, winner)
+  local competitor = competitors.get(object, request.competitor or '')
+  if competitor and not competitor.winner then
+    competitor.winner = winner
+    competitors.put(object, competitor)
+  end
+  call('HSET', request_key(request.id), 'winner', winner, 'lostat', object.id)
+  call('PEXPIRE', request_key(request.id), MEMORY_TTL, 'NX')
+  if request.hold then
+    holds.supersede(object, request.holder, request.run)
+  end
+  record(object, 'superseded', request.holder, '', '', winner)
+end
+function conflicts.judge(ask)
+  ages.identify(ask)
+  local lost_at = (ask.is_known or ask.competitor) and call('HGET', request_key(ask.id), 'lostat')
+  for _, item in ipairs(ask.items) do
+    if item.id == lost_at then
+      return item.object
+    end
+  end
+  for _, item in ipairs(ages.contested(ask)) do
+    if winner_over(item.object, ask) or earlier_winner(item.object, ask) then
+      return item.object
+    end
+  end
+  return nil
+end
+function conflicts.lose(ask, object)
+  ages.identify(ask)
+  local winner = call('HGET', request_key(ask.id), 'winner')
+  if not winner then
+    winner = winner_over(object, ask) or earlier_winner(object, ask) or newest.of(object).holder
+    leave_queues(ask)
+    record_loss(object, ask, winner)
+  end
+  if ask.uid ~= '' and not ask.final then
+    call('SET', memory_key(object, 'told/' .. ask.uid), '1', 'PX', WEEK)
+  end
+  return winner
+end
+local function waiting_requests(object)
+  local ids, requests, is_read = members(entrants_key(object), 0, LONGEST_ARGS), {}, {}
+  for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
+    ids[#ids + 1] = call('HGET', object.waiting, holder) or nil
+  end
+  for _, id in ipairs(ids) do
+    if not is_read[id] and may_go_on() then
+      local request = read_request(id)
+      if request and not request.winner then
+        requests[#requests + 1] = request
+      else
+        call('ZREM', entrants_key(object), id)
+      end
+      is_read[id] = true
+    end
+  end
+  return requests
+end
+local function holding_lease(object)
+  local holder = holder_of(object)
+  return holder and membership.read(object, holder)
+end
+local function stop_outdated_holder(object, is_wanted)
+  local lease = object.conflict == 'Replace' and not object.pause and holding_lease(object)
+  local latest = lease and newest.of(object)
+  if lease and latest.stops == legacy.deferred_stop(lease.token) and (is_wanted or waiting_requests(object)[1]) then
+    newest.put(object, latest, lease.token)
+    record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
+    if lease.hold then
+      holds.supersede(object, lease.holder)
+    end
+  end
+end
+function conflicts.review(object, is_wanted)
+  local has_loser = false
+  stop_outdated_holder(object, is_wanted)
+  for _, request in ipairs(object.needs_review and waiting_requests(object) or {}) do
+    local winner = winner_over(object, request)
+    if winner and may_go_on() then
+      leave_queues(request)
+      if request.competitor then -- a client of 0.2.0 records its loss when it asks again
+        record_loss(object, request, winner)
+      end
+      wake(request.id, 'look')
+      wake_followers(request.id)
+      has_loser = true
+    end
+  end
+  object.needs_review = false
+  return has_loser
+end
+function conflicts.note_grant(object, request)
+  if not object.conflict then
+    return
+  end
+  call('ZREM', entrants_key(object), request.id)
+  if object.conflict == 'Skip' or (request.time or 0) > newest.of(object).time then
+    newest.put(object, {time = request.time or 0, work = request.work, holder = request.holder}, '')
+    object.needs_review = true
+  end
+end
+function conflicts.enter(ask)
+  for _, item in ipairs(ages.contested(ask)) do
+    local object = item.object
+    local before, lease = newest.of(object), holding_lease(object)
+    if object.conflict ~= 'Skip' and ask.time > before.time then
+      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, ask.time)
+      newest.put(object, ask, outdates and legacy.deferred_stop(lease.token) or before.stops)
+      object.needs_review = true
+    end
+    if ask.is_known and call('HGET', request_key(ask.id), 'holder') then
+      call('HSET', request_key(ask.id), unpack(conflict_fields(ask)))
+    end
+    conflicts.review(object, ask.time > 0)
+    call('ZADD', entrants_key(object), text(NOW), ask.id)
+    call('PEXPIRE', entrants_key(object), WEEK)
+  end
+end
+lib[157] = conflicts
+end
+do
+local record, set, wake = lib[35], lib[37], lib[38]
+local guest_of = lib[8]
+local entry_of, is_too_large, object_named = lib[88], lib[93], lib[97]
+local leave_queue, request_of = lib[122], lib[126]
+local BATCH = 500
+local function eject(object, holder)
+  local request = request_of(object, holder)
+  if guest_of(holder) then
+    set(object, 'shared', '1') -- it may have waited for the object's creation
+  end
+  local is_unjudged = request and object.conflict and request.format and not request.competitor
+  if is_unjudged or (request and object.is_new and #request.items > 1) then
+    leave_queue(object, holder)
+    wake(request.id, 'look')
+    return true
+  end
+  for _, item in ipairs(request and request.items or {}) do
+    if object.cap and item.id ~= object.id and may_go_on() then
+      set(object, 'several', '1')
+      object_named(item.id) -- under a lower cap, the request may have to give up its turn there
+    elseif item.id == object.id and is_too_large(object, item.permits) then
+      for _, other in ipairs(request.items) do
+        leave_queue(object_named(other.id), entry_of(object_named(other.id), request))
+      end
+      record(object, 'ejected', holder, '', text(item.permits), '')
+      wake(request.id, 'look')
+      return true
+    end
+  end
+  return not request
+end
+local function eject_all(object)
+  local kept, holders = 0, {}
+  object.has_new_spec = false
+  repeat
+    for _, holder in ipairs(holders) do
+      if not may_go_on() then
+        return
+      end
+      kept = kept + (eject(object, holder) and 0 or 1)
+    end
+    holders = object.waiters > 0 and (object.permits > 0 or object.is_new)
+      and members(object.queue, kept, BATCH) or {}
+  until #holders == 0
+end
+lib[158] = eject_all
+end
+do
+local check_grants, note_offer = lib[133], lib[134]
+local conflicts = lib[157]
+local BACKFILL_SCAN, next_contender = lib[129], lib[131]
+local eject_all = lib[158]
+local set, wake = lib[37], lib[38]
+local key_lists = lib[44]
+local grant, moment_after, ttl_for = lib[103], lib[104], lib[108]
+local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
+local entry_of, in_use, object_named, terms_of = lib[88], lib[92], lib[97], lib[100]
+local mark_waiter, settle = lib[139], lib[141]
+local plain = lib[60]
+local leave_queue, promote, read_request, wake_followers = lib[122], lib[124], lib[125], lib[128]
+local shares = lib[65]
+local MESSAGE_HANDLES = {
+  cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
+}
+local function count_wait(object, request)
+  local terms = terms_of(object)
+  local waited = math.max(0, NOW - request.since)
+  terms.waited = terms.waited + waited
+  terms.longest = math.max(terms.longest, waited)
+  set(object, 'waited', text(terms.waited))
+  set(object, 'longest', text(terms.longest))
+end
+local function admit(request)
+  local mine, parked = request.id == CALLER, is_parked(request.id)
+  local tokens, grants, must_ask = {}, {}, false
+  for _, item in ipairs(request.items) do
+    local object = object_named(item.id)
+    local ttl = ttl_for(request, object)
+    must_ask = must_ask or not plain.is_plain(object.features, MESSAGE_HANDLES)
+    leave_queue(object, entry_of(object, request), not mine)
+    if #request.items > 1 then
+      key_lists.unwant(object, request.id)
+      if not mine then
+        mark_waiter(object, request)
+      end
+    end
+    count_wait(object, request)
+    local moment = (mine or parked) and moment_after(ttl) or NOW + CLAIM_WINDOW
+    local token = grant(object, request, item.permits, moment, not mine)
+    conflicts.note_grant(object, request)
+    tokens[#tokens + 1] = token
+    grants[#grants + 1] = token .. ' ' .. text(ttl)
+    if not mine and not parked then
+      note_offer(object, request)
+    end
+  end
+  if request.followed then
+    wake_followers(request.id)
+  end
+  if mine then
+    call('UNLINK', request_key(request.id), wake_key(request.id))
+    CALLER_TOKENS = tokens
+  elseif must_ask then
+    wake(request.id, 'look')
+  else
+    wake(request.id, 'granted ' .. text(NOW) .. ' ' .. table.concat(grants, ' '))
+  end
+end
+local function open_others(object, rank)
+  for _, holder in ipairs(members(object.queue, rank, PAGE)) do
+    local id = may_go_on() and call('HGET', object.waiting, holder)
+    local request = id and read_request(id)
+    for _, item in ipairs(request and (request.moves or 0) >= #request.items and request.items or {}) do
+      if may_go_on() then
+        object_named(item.id)
+      end
+    end
+  end
+end
+local function serve_queue(object)
+  local rank, passed, bypassed, progress = 0, {}, 0, false
+  while not object.pause and in_use(object) < object.permits and bypassed < BACKFILL_SCAN do
+    local request, at = next_contender(object, rank, passed)
+    if not request then
+      break
+    end
+    local can_go, has_moved = settle(request, object)
+    if can_go then
+      admit(request)
+      if object.cap and terms_of(object).several and not shares.allow(object, request.holder, 1) then
+        open_others(object, at)
+      end
+      rank, progress = at, true -- those that wait for a cap still do
+      if bypassed > 0 or #request.items > 1 then
+        rank, passed, bypassed = 0, {}, 0
+      end
+    elseif has_moved then
+      rank, progress = at, true
+    elseif terms_of(object).policy == 'Backfill' and request.aged > NOW then
+      rank, bypassed = at + 1, bypassed + 1
+    else
+      break
+    end
+  end
+  return progress
+end
+local function serve()
+  local progress
+  repeat
+    progress = false
+    local i = 1
+    while OBJECTS[i] do
+      local object = OBJECTS[i]
+      if object.has_new_spec then
+        eject_all(object)
+      end
+      if object.waiters > 0 then
+        check_grants(object)
+        promote(object)
+        progress = serve_queue(object) or progress
+      end
+      if object.conflict and object.epoch then
+        progress = conflicts.review(object) or progress
+      end
+      i = i + 1
+    end
+  until not progress or #OBJECTS == 1
+end
+lib[159] = serve
+end
+do
+local call_guard, test_next = lib[132], lib[136]
+local announce, set, wake = lib[28], lib[37], lib[38]
+local max_hold = lib[114]
+local request_key = lib[20]
+local conclude, head_of, in_use, next_expiry, terms_of = lib[85], lib[91], lib[92], lib[95], lib[100]
+local slot_pauses = lib[80]
+local serve = lib[159]
+local WATCHERS = 6
+local function next_moment(object)
+  if STEPS < 0 then
+    return NOW -- the next call continues
+  end
+  local moment = math.min(next_expiry(object), max_hold.next_moment(object), object.resumes or math.huge)
+  if object.slots then
+    moment = math.min(moment, slot_pauses.ends(object)[1] or moment)
+  end
+  if object.pause then
+    return math.min(moment, object.pause.ends, (object.own_pause or object.pause).ends)
+  end
+  if object.waiters > 0 and in_use(object) < object.permits then
+    local first = call('ZRANGE', object.ageing, 0, 0, 'WITHSCORES')
+    if first[2] then
+      moment = math.min(moment, tonumber(first[2]))
+    end
+  end
+  return moment
+end
+local function look_again(object, rank)
+  local moment = object.moment or next_moment(object)
+  local is_watched = rank > 0 and terms_of(object).watched > NOW
+  if is_watched then
+    moment = math.min(moment, terms_of(object).watched)
+  end
+  local left = until_moment(moment)
+  if left < 0 then
+    return -1
+  end
+  return left + math.floor(25 * rank * (is_watched and 1 or math.max(1, rank / WATCHERS)))
+end
+local function note_look(id, ms)
+  try('HSET', request_key(id), 'look', text(ms < 0 and 0 or NOW + ms), 'told', text(NOW))
+end
+local function tell_to_look(object, holder, word, ms)
+  local id = call('HGET', object.waiting, holder)
+  if not id or id == CALLER then
+    return
+  end
+  local planned = tonumber(call('HGET', request_key(id), 'look') or '')
+  if ms >= 0 and planned and planned > NOW and planned <= NOW + ms then
+    return
+  end
+  wake(id, word .. ' ' .. text(ms))
+  if planned and (planned == 0 or planned > NOW) then -- a forgotten request must not return without a TTL
+    note_look(id, ms)
+  end
+end
+local function arm_watchers(object, moment)
+  if not object.epoch or not (object.changed or CALLER) or moment == math.huge then
+    return
+  end
+  local terms = terms_of(object)
+  if NOW < terms.watched and terms.watched <= moment then
+    return
+  end
+  local watchers = call('ZRANGE', object.queue, 0, WATCHERS)
+  for i, holder in ipairs(watchers) do
+    tell_to_look(object, holder, 'watch', until_moment(moment) + 25 * (i - 1))
+  end
+  if #watchers > 0 then
+    terms.watched = moment
+    set(object, 'watched', text(moment))
+  end
+end
+local function arm(object, is_guarded)
+  local head = head_of(object)
+  if not head then
+    return
+  end
+  local moment = next_moment(object)
+  object.moment = moment -- final: no later step changes it
+  if head ~= object.head_before or moment < object.expiry_before then
+    tell_to_look(object, head, 'arm', until_moment(moment))
+  end
+  if not is_guarded then
+    arm_watchers(object, moment)
+  end
+end
+local function finish()
+  serve()
+  for _, object in ipairs(OBJECTS) do
+    test_next(object)
+    arm(object, call_guard(object))
+    conclude(object)
+  end
+  for _, object in ipairs(OBJECTS) do
+    if object.changed then
+      announce(object)
+    end
+  end
+end
+lib[160] = WATCHERS
+lib[161] = finish
+lib[162] = look_again
+lib[163] = next_moment
+lib[164] = note_look
+end
+do
+local competitors = lib[155]
+local record, save, wake = lib[35], lib[36], lib[38]
+local key_lists = lib[44]
+local keys = lib[48]
+local acquire_keys, index_key, lease_key = lib[4], lib[13], lib[15]
+local pauses = lib[79]
+local drop_lease, entry_of, lifecycle = lib[86], lib[88], lib[94]
+local plain = lib[60]
+local FIELDS, records = lib[1], lib[2]
+local leave_queue, order_of, read_request = lib[122], lib[123], lib[125]
+local next_epoch, recall, remember = lib[41], lib[42], lib[43]
+local shares = lib[65]
+local slots = lib[81]
+do
+  local BATCH = 500
+  local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
+  local STATE_OF = {cap = 'several', conflict = 'latest', slots = 'slotpauses'} -- fields that go with those of the spec
+  function lifecycle.drop_leases(object)
+    repeat
+      local holders = members(object.leases, 0, BATCH)
+      for _, holder in ipairs(holders) do
+        if not may_go_on() then
+          save(object)
+          return false
+        end
+        drop_lease(object, holder)
+        if not call('ZSCORE', object.queue, holder) then
+          leave_queue(object, holder)
+        end
+      end
+    until #holders == 0
+    return not object.keyed or object.parent or key_lists.end_endless(object)
+  end
+  function lifecycle.dismiss_queue(object, message)
+    repeat
+      local holders = members(object.queue, 0, BATCH)
+      for _, holder in ipairs(holders) do
+        if not may_go_on() then
+          return false
+        end
+        local request = call('HGET', object.waiting, holder)
+        leave_queue(object, holder)
+        if request then
+          wake(request, message)
+        end
+      end
+    until #holders == 0
+    return true
+  end
+  local function for_endless(object, command, ...)
+    local holders = members_between(object.leases, '+inf', '+inf', BATCH)
+    for _, holder in ipairs(#holders < BATCH and holders or {}) do
+      for _, key in ipairs({lease_key(object, holder), acquire_keys(object.meta, holder)}) do
+        call(command, key, ...)
+      end
+    end
+    return #holders < BATCH
+  end
+  function lifecycle.leave_leases(object)
+    if not for_endless(object, 'PEXPIRE', MEMORY_TTL) or (object.keyed and not key_lists.end_endless(object)) then
+      return false
+    end
+    local former, kept = lifecycle.former_epoch(object), call('HMGET', object.meta, unpack(PASSED_ON))
+    call('UNLINK', object.meta)
+    call('HSET', object.meta, 'former', former, 'ttl', text(object.ttl), 'extra', text(object.extra),
+      unpack(object.window and {'window', text(object.window)} or {}))
+    for i, field in ipairs(PASSED_ON) do
+      if kept[i] then
+        call('HSET', object.meta, field, kept[i])
+      end
+    end
+    for _, part in ipairs({object.meta, object.leases, object.weights}) do
+      call('PEXPIRE', part, MEMORY_TTL)
+    end
+    call('SREM', index_key(), object.id)
+    key_lists.leave(object.meta)
+    return true
+  end
+  function lifecycle.former_epoch(object)
+    return call('HGET', object.meta, 'former') or object.epoch
+  end
+  local function take_over_leases(object, former)
+    for_endless(object, 'PERSIST')
+    for _, part in ipairs({object.meta, object.leases, object.weights}) do
+      call('PERSIST', part)
+    end
+    key_lists.take_over(object.meta)
+    call('HSET', object.meta, 'former', former)
+  end
+  function lifecycle.begin_epoch(object, former)
+    object.is_new = not object.epoch
+    if former then
+      take_over_leases(object, former)
+    else
+      lifecycle.drop_leases(object)
+      call('UNLINK', object.leases, object.weights)
+      call('HDEL', object.meta, 'former', 'latest', 'paused', 'slotpauses')
+      slots.define(object, object.slots and object.slots.list)
+      competitors.clear(object)
+      pauses.load(object, false)
+      object.count, object.ends, object.extra, object.newest = 0, false, 0, nil
+    end
+    object.epoch = next_epoch(object)
+    object.token = math.max(object.token, tonumber(recall(object, 'last-token') or '0'))
+    object.grants = 0
+    object.calm = 0
+    object.done = false
+    object.expiries = 0
+    call('HDEL', object.meta, 'refusals', 'timeouts', 'waited', 'longest', 'renewals', 'last', 'transitions',
+      'done', 'executor', 'sealed', 'result', 'failures', 'failed', 'failer', 'reason')
+    call('HSET', object.meta, 'epoch', object.epoch, 'created', text(NOW), 'token', text(object.token), 'extra',
+      text(object.extra), 'grants', '0', 'expiries', '0', 'calm', '0')
+    object.fields = {}
+    if object.cap then
+      shares.forget(object)
+    end
+    object.changed = true
+    if object.keyed and not object.parent and not former then
+      keys.end_all(object)
+    end
+  end
+  function lifecycle.clear(object)
+    lifecycle.drop_leases(object)
+    call('UNLINK', object.meta, object.leases, object.weights)
+    for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
+      call('PEXPIRE', part, WAITER_TTL)
+    end
+    remember(object, 'last-epoch', object.epoch)
+    remember(object, 'last-token', text(object.token))
+    object.epoch, object.keyed, object.done, object.permits, object.fields = false, false, false, 0, {}
+    pauses.load(object, false)
+  end
+  function lifecycle.end_ttls(object)
+    for _, part in ipairs({object.queue, object.ageing, object.waiting, object.events}) do
+      call('PERSIST', part)
+    end
+  end
+  function lifecycle.rename_requests(object)
+    for _, holder in ipairs(members(object.queue, 0, LONGEST_ARGS)) do
+      local id = may_go_on() and call('HGET', object.waiting, holder)
+      local request = id and read_request(id)
+      if request then
+        leave_queue(object, holder)
+        call('ZADD', object.queue, order_of(request), entry_of(object, request))
+        call('ZADD', object.ageing, text(request.aged), entry_of(object, request))
+        object.waiters = object.waiters + call('HSET', object.waiting, entry_of(object, request), id)
+      end
+    end
+  end
+  function lifecycle.write_spec(object, spec)
+    records.write(object.meta, spec)
+    local unset = {'narrowed'}
+    for _, field in ipairs(FIELDS.permit_spec) do
+      if not spec[field] then
+        unset[#unset + 1] = field
+        unset[#unset + 1] = STATE_OF[field]
+      end
+    end
+    call('HDEL', object.meta, unpack(unset))
+    plain.note_spec(object, spec)
+    object.permits, object.ttl, object.terms = tonumber(spec.permits), tonumber(spec.ttl), nil
+    slots.define(object, spec.slots)
+    object.is_hidden = false
+    if (not object.cap) ~= (not spec.cap) then
+      shares.forget(object)
+    end
+    object.keyttl, object.window = tonumber(spec.keyttl or ''), tonumber(spec.window or '')
+    object.cap, object.conflict = tonumber(spec.cap or ''), spec.conflict
+    object.has_new_spec = true -- for `serve`: ejecting waiters here would open objects while this one is being opened
+  end
+  lifecycle.fields = {}
+  for i = 1, #FIELDS.permit_spec do
+    local field = FIELDS.permit_spec[i]
+    if field ~= 'overrides' and field ~= 'slots' then -- keys have neither
+      lifecycle.fields[#lifecycle.fields + 1] = field
+    end
+  end
+  lifecycle.update = lifecycle.write_spec
+  function lifecycle.create(object, spec)
+    lifecycle.begin_epoch(object)
+    lifecycle.write_spec(object, spec)
+    record(object, 'created', '', '', spec.permits, 'by ' .. spec.owner)
+  end
+end
+end
+do
+local HISTORY_LENGTH, announce_at = lib[27], lib[29]
+local member_name = lib[70]
+local plain = lib[60]
+local note_pod = lib[64]
+local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
+local MEMORY = MEMORY_TTL .. ''
+local read_for_acquire = plain.reader{'calm', 'permits', 'ttl', 'token', 'extra', 'grants'}
+local read_for_release = plain.reader{'calm', 'extra', 'expiries', 'epoch'}
+local RELEASE_HANDLES = {conflict = true}
+local function client_in(args)
+  local client, installation = '', nil
+  for i = 10, #args, 2 do
+    if not plain.OPTIONS[args[i]] or not args[i + 1]
+      or args[i] == 'time' and not string.match(args[i + 1], '^%d+$') then
+      return nil
+    end
+    client = args[i] == 'client' and args[i + 1] or client
+    installation = args[i] == 'installation' and args[i + 1] or installation
+  end
+  return client, installation
+end
+local function note_member(twin, pod, uid, node, client)
+  local fields = {}
+  for field, value in pairs({pod = pod, uid = uid, node = node, client = client}) do
+    if value ~= '' then
+      fields[#fields + 1], fields[#fields + 2] = field, value
+    end
+  end
+  call('HSET', twin, unpack(fields))
+end
+local function record_grant(meta, holder, token, ends, ...)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', 'granted', 'holder', holder,
+    'token', token, 'permits', '1', 'detail', ends, 'name', '', ...)
+end
+local function acquire_shortcut(meta, args)
+  local prefix, kind, name = string.match(meta, PLAIN_KEY)
+  local id, holder, asked, client, installation = args[1], args[2], args[5], client_in(args)
+  if not prefix or kind == 'lease' or not client or args[9] ~= '1' or args[4] ~= '0'
+    or string.byte(holder) == 64 or string.byte(id, 4) == 47 then -- a guest's '@', or the '/' of a parked request
+    return nil
+  end
+  local m, features = read_for_acquire(meta)
+  local calm = tonumber(m[1])
+  if not calm or calm == 0 or not plain.is_plain(features) or call('HLEN', prefix .. 'request:' .. id) > 0 then
+    return nil
+  end
+  NOW, NOW_US = read_clock()
+  local ttl_text = (asked == '-1' or asked == '-2') and m[3] or string.match(asked, '^[1-9]%d*$')
+  local ttl, permits, last, extra, grants = tonumber(ttl_text), tonumber(m[2]), tonumber(m[4]), tonumber(m[5]),
+    tonumber(m[6])
+  if calm <= NOW or not (ttl and permits and last and extra and grants) or ttl < 1 or ttl > 2 ^ 40 then
+    return nil
+  end
+  local leases, now, ends = meta .. ':leases', text(NOW), text(NOW + ttl)
+  local used = call('ZCARD', leases) + extra + 1
+  if used > permits or call('ZADD', leases, 'NX', ends, holder) == 0 then
+    return nil
+  end
+  local twin, token = meta .. ':lease:' .. holder, text(last < NOW_US and NOW_US or last + 1)
+  call('HSET', twin, 'token', token, 'permits', '1', 'since', now, 'ttl', ttl_text, 'request', id)
+  if args[6] ~= '' or args[7] ~= '' or args[8] ~= '' or client ~= '' then
+    note_member(twin, args[6], args[7], args[8], client)
+    note_pod(prefix, args[7], installation)
+  end
+  call('PEXPIREAT', twin, ends)
+  if args[6] == '' or args[6] == holder then
+    record_grant(meta, holder, token, ends)
+  else
+    record_grant(meta, holder, token, ends, 'pod', args[6])
+  end
+  call('HSET', meta, 'token', token, 'grants', text(grants + 1), 'calm', NOW + ttl < calm and ends or m[1])
+  announce_at(prefix, kind .. '/' .. name, now)
+  return {'granted', -1, token, ttl}
+end
+local function release_shortcut(meta, args)
+  local prefix, kind, name = string.match(meta, PLAIN_KEY)
+  if not prefix or #args < 5 then
+    return nil
+  end
+  local m, features = read_for_release(meta)
+  local calm = tonumber(m[1])
+  if not calm or calm == 0 or m[2] ~= '0' or not m[4] or not plain.is_plain(features, RELEASE_HANDLES) then
+    return nil
+  end
+  local holder, token, memory = args[2], args[3], meta .. ':did:' .. args[1]
+  if call('GET', memory) then
+    return nil
+  end
+  NOW, NOW_US = read_clock()
+  local twin = meta .. ':lease:' .. holder
+  local t = call('HMGET', twin, 'token', 'claim', 'shared', 'pod', 'uid', 'node', 'client', 'listed')
+  if calm <= NOW or not t[1] or t[2] or t[3] or t[8] or (token ~= t[1] and token ~= '')
+    or args[6] and args[6] ~= member_name(t[4], t[5], t[6], t[7])
+    or call('ZREM', meta .. ':leases', holder) == 0 then
+    return nil
+  end
+  call('UNLINK', twin, meta .. ':spare:' .. holder)
+  if m[3] ~= '0' then
+    call('UNLINK', meta .. ':did:expired/' .. holder)
+  end
+  call('SET', memory, 'released', 'PX', MEMORY)
+  call('XADD', meta .. ':events', 'MAXLEN', '~', HISTORY_LENGTH, '*', 'type', args[4], 'holder', holder,
+    'token', t[1], 'permits', '', 'detail', args[5], 'name', '')
+  announce_at(prefix, kind .. '/' .. name, text(NOW))
+  return {'released', -1}
+end
+lib[165] = acquire_shortcut
+lib[166] = release_shortcut
+end
+do
+local finish = lib[161]
+local announce, record = lib[28], lib[35]
+local USES = lib[47]
+local client_of = lib[68]
+local membership = lib[110]
+local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
+local conclude, object_for, return_lease = lib[85], lib[96], lib[99]
+local forget_waiter = lib[118]
+local recall, remember = lib[42], lib[43]
+local release_shortcut = lib[166]
+local function free(object, request, holder, token, event, detail, member)
+  local lease = membership.read(object, holder) or {token = ''}
+  if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
+    return nil
+  elseif not member or not lease.key or lease.claimed then
+    return_lease(object, holder)
+  elseif membership.leave(lease, member, ARGV[7] == 'client') then
+    membership.note_left(object, holder, member)
+    if membership.has_client(lease, member) then
+      remember(object, request, 'released')
+      return 'released' -- the history has clients, not each of their acquires
+    end
+    event, detail = 'left', string.match(member, '^%S* %S* %S* (.*)')
+  end
+  if lease.claimed and not call('ZSCORE', object.queue, holder) then
+    forget_waiter(object, holder)
+    if token ~= '' or is_parked(lease.request) then
+      call('UNLINK', request_key(lease.request), wake_key(lease.request))
+    end
+  end
+  remember(object, request, 'released')
+  record(object, event, holder, lease.token, '', detail)
+  return 'released'
+end
+local function explain(object, request, holder, member)
+  local expired = object.epoch and recall(object, 'expired/' .. holder) == object.epoch
+    and not call('ZSCORE', object.leases, holder)
+  local code = expired and 'expired' or object.epoch and 'not-held' or 'absent'
+  remember(object, request, code)
+  if member then
+    membership.note_left(object, holder, ARGV[7] == 'client' and client_of(member) or member)
+  else
+    remember(object, 'released/' .. holder, text(NOW))
+  end
+  return code
+end
+local function kept_by(object, holder, token, member)
+  local lease = membership.read(object, holder)
+  if not lease or lease.token ~= token or membership.has_client(lease, member) then
+    return nil
+  end
+  local client = membership.any_client(lease)
+  return client and lease.adopted and 'adopted' or client
+end
+operation('permit_release', FREES, function()
+  local request, holder, token, event, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
+  local object = object_for(USES)
+  if object.window then
+    return {'counted', -1} -- a start is not held, and stays one
+  end
+  local code = recall(object, request) or free(object, request, holder, token, event, detail, ARGV[6])
+    or explain(object, request, holder, ARGV[6])
+  local other = code == 'released' and ARGV[6] and kept_by(object, holder, token, ARGV[6]) or nil
+  if object.waiters > 0 then
+    finish()
+    return {code, object.moment and until_moment(object.moment) or -1, other}
+  end
+  conclude(object)
+  if object.changed then
+    announce(object)
+  end
+  return {code, -1, other}
+end, release_shortcut)
+end
+do
+local finish = lib[161]
+local keep_spare = lib[74]
+local hold_pods = lib[111]
+local hold_records = lib[112]
+local announce = lib[28]
+local USES = lib[47]
+local moment_after, set_expiry = lib[104], lib[106]
+local max_hold = lib[114]
+local client_of = lib[68]
+local membership = lib[110]
+local STARTED, conclude, object_for = lib[83], lib[85], lib[96]
+local confirm = lib[116]
+local function renew_alone(lease, member, ttl, moment)
+  local object, holder = lease.object, lease.holder
+  set_expiry(object, holder, moment)
+  if ttl ~= lease.ttl then
+    call('HSET', lease.key, 'ttl', text(ttl))
+  end
+  if lease.claimed then
+    confirm(object, holder, lease.request)
+    if member and member ~= lease.only_member then -- functions of earlier releases grant without the client
+      call('HSET', lease.key, 'client', string.match(member, '^%S* %S* (%S*)') or '')
+    end
+  end
+  if lease.uid then
+    keep_spare(object, holder, moment)
+  end
+end
+local function may_join(lease, member)
+  if lease.hold and not membership.has_client(lease, member)
+    and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), string.match(member, '^%S*')) then
+    return false
+  end
+  local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
+  return not has_left and not membership.is_crowded(lease, member)
+end
+local function renew(object, holder, token, asked, member, ends_with_pod)
+  local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
+  local held = call('ZSCORE', object.leases, holder)
+  if not held then
+    return {object.epoch and 'lost' or 'absent', -1, '', 0, 0}
+  end
+  local lease = membership.read(object, holder)
+  if not lease or score_of(held) <= NOW or ((lease.claimed or token ~= '') and token ~= lease.token)
+    or member and member ~= lease.only_member and not may_join(lease, member) then
+    return {'lost', -1, lease and lease.token or '', 0, 0}
+  elseif is_refused then
+    return {'refused', -1, lease.token, object.features.maxhold, 0}
+  end
+  local ttl = asked < 0 and lease.ttl or asked
+  local moment = moment_after(ttl)
+  if not member and token ~= '' and not lease.adopted and not lease.claimed then
+    membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
+  end
+  if lease.only_member and (lease.claimed or not member or member == lease.only_member) then
+    renew_alone(lease, member, ttl, moment)
+  elseif member then
+    membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
+  else
+    membership.renew_all(lease, moment)
+  end
+  if not lease.claimed then
+    call('HINCRBY', object.meta, 'renewals', 1)
+  end
+  return {'renewed', -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil},
+    lease.claimed and moment >= object.expiry_before
+end
+operation('permit_renew', FREES, function()
+  local ttl, object = whole(3, 'ttl', -1), object_for(USES)
+  if object.window then
+    return {'renewed', -1, ARGV[2], STARTED, 1} -- a start needs no renewal
+  end
+  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ARGV[5])
+  if is_plain and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
+    conclude(object)
+    announce(object)
+    return reply
+  end
+  finish()
+  return reply
+end)
+end
+do
+local finish, next_moment = lib[161], lib[163]
+local record = lib[35]
+local membership = lib[110]
+local object_of_key, return_lease = lib[98], lib[99]
+local forget_waiter = lib[118]
+local function remove_pod(lease, uid)
+  if lease.only_client then
+    local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
+    return not has_ended, has_ended
+  elseif uid == '' then
+    return true, false
+  end
+  return membership.leave_pod(lease, uid)
+end
+operation('permit_reclaim', FREES, function()
+  local holder, token, uid = ARGV[1], ARGV[2], ARGV[3]
+  local object = object_of_key()
+  local lease, lives_on, has_left = membership.read(object, holder), true, false
+  if not object.window and lease and lease.token == token then
+    lives_on, has_left = remove_pod(lease, uid)
+  end
+  if has_left then
+    local why = uid ~= '' and 'pod ' .. uid .. ' has ended' or 'its pod has ended'
+    if lives_on then
+      record(object, 'left', holder, token, '', why)
+    else
+      record(object, 'reclaimed', holder, token, '', why)
+    end
+    if not call('ZSCORE', object.queue, holder) then
+      forget_waiter(object, holder)
+    end
+  end
+  finish()
+  return {has_left and 'released' or 'not-held', until_moment(next_moment(object))}
+end)
+end
+do
+local finish = lib[161]
+local hold_records = lib[112]
+local holds = lib[113]
+local USES = lib[47]
+local moment_after = lib[104]
+local membership = lib[110]
+local object_for = lib[96]
+local function keep(hold, known)
+  if hold.state == 'active' then
+    membership.prolong(hold.lease, moment_after(hold.lease.ttl))
+    hold_records.tend(hold, NOW)
+    hold_records.save(hold)
+    return 'renewed'
+  elseif hold.seen or (known ~= 0 and not hold.token) then
+    hold_records.tend(hold, hold.seen or known)
+    hold = hold_records.load(hold.object, hold.holder)
+    hold_records.save(hold)
+    return hold.state == 'superseded' and 'superseded' or 'lost'
+  end
+  return 'absent'
+end
+operation('permit_hold', FREES, function()
+  local action, known, memory = ARGV[2], whole(3, 'seen', -2 ^ 53), whole(4, 'memory', 1)
+  local hold = hold_records.load(object_for(USES), ARGV[1])
+  local code = 'released'
+  if action == 'keep' then
+    code = keep(hold, known)
+  elseif hold.seen and hold.seen ~= known then
+    code = 'unchanged'
+  elseif action == 'give-up' then
+    holds.let_go(hold, 'its hold was given up')
+  elseif hold.seen then
+    holds.finish(hold, action, memory)
+  end
+  finish()
+  return {code, -1, text(hold.seen or known), hold.lease and hold.lease.ttl or 0, text(tonumber(hold.granted) or NOW)}
+end)
+end
+do
+local finish = lib[161]
+local hold_pods = lib[111]
+local hold_records = lib[112]
+local holds = lib[113]
+local USES = lib[47]
+local object_for = lib[96]
+local FIELDS, records = lib[1], lib[2]
+operation('permit_hold_record', FREES, function()
+  local hold, action = hold_records.load(object_for(USES), ARGV[1]), ARGV[2]
+  if hold.state == 'active' and action == 'unstarted' then
+    if hold_pods.strike(hold, ARGV[3]) then
+      holds.let_go(hold, 'its hold has never run')
+      holds.wait_again(hold, true)
+    end
+    hold_records.save(hold)
+  elseif hold.state and hold.state ~= 'active' and (action == 'resume' or action == 'restart') then
+    holds.wait_again(hold, action == 'restart')
+    hold_records.save(hold)
+  end
+  finish()
+  if not hold.state then
+    return {'absent', -1}
+  end
+  return {'read', -1, 'holds', records.tabulate({hold}, FIELDS.hold)}
+end)
+end
+do
+local finish = lib[161]
+local record = lib[35]
+local object_of_key = lib[98]
+local recall, remember = lib[42], lib[43]
+operation('permit_lost', GROWS, function()
+  local request, holder, token, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
+  local object = object_of_key()
+  if object.epoch and not recall(object, request) then
+    remember(object, request, 'lost')
+    record(object, 'lost', holder, token, '', detail)
+  end
+  finish()
+  return {object.epoch and 'lost' or 'absent', -1}
+end)
+end
+do
+local finish = lib[161]
+local max_hold = lib[114]
+local lease_key = lib[15]
+local object_of_key = lib[98]
+operation('permit_time_left', FREES, function()
+  local object = object_of_key()
+  local is_held = call('HGET', lease_key(object, ARGV[1]), 'token') == ARGV[2]
+  local moment = is_held and max_hold.check(object, ARGV[1]) or math.huge
+  finish()
+  return {is_held and 'read' or 'lost', until_moment(moment), object.features.maxhold or '0'}
+end)
+end
+do
+local competitors = lib[155]
+local finish, next_moment = lib[161], lib[163]
+local hold_records = lib[112]
+local read_fields = lib[34]
+local listeners_of, listening = lib[53], lib[54]
+local membership = lib[110]
+local lease_key = lib[15]
+local pauses = lib[79]
+local in_use, object_for = lib[92], lib[96]
+local FIELDS, records = lib[1], lib[2]
+local followers_of, request_of, waiter_row = lib[117], lib[126], lib[127]
+local shares = lib[65]
+local NAMESPACES = 100
+local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
+for i = 1, #FIELDS.holder do
+  OF_LEASE[#OF_LEASE + 1] = FIELDS.holder[i]
+end
+for i = 1, #OF_LEASE do
+  AT[OF_LEASE[i]] = i
+end
+local function holders_of(object, limit)
+  local scored, rows = members(object.leases, 0, limit, 'WITHSCORES'), {table.concat(OF_LEASE, ' ', SHOWN)}
+  for i = 1, #scored, 2 do
+    local row = weigh(call('HMGET', lease_key(object, scored[i]), unpack(OF_LEASE)))
+    local lease = (row[AT.shared] or row[AT.listed]) and membership.read(object, scored[i])
+    row[AT.holder], row[AT.expires] = scored[i], scored[i + 1] ~= 'inf' and scored[i + 1]
+    row[AT.pod], row[AT.uid] = row[AT.guestpod] or row[AT.pod], row[AT.guestuid] or row[AT.uid]
+    row[AT.members] = lease and table.concat(membership.list(lease), '\n')
+    local offset = #rows + 1 - SHOWN
+    for column = SHOWN, #OF_LEASE do
+      rows[offset + column] = row[column] or ''
+    end
+  end
+  return #scored > 0 and rows
+end
+local function followers_text(request)
+  local names = {}
+  for i, follower in ipairs(request.followed and may_go_on() and followers_of(request.id) or {}) do
+    names[i] = follower.value
+  end
+  return table.concat(names, '\n')
+end
+local function waiters_of(object, limit)
+  local rows = {}
+  for _, holder in ipairs(members(object.queue, 0, limit)) do
+    local request = request_of(object, holder)
+    local row = waiter_row(request, object.id)
+    if row then
+      row.followers = followers_text(request)
+      rows[#rows + 1] = row
+    end
+  end
+  return records.tabulate(rows, {'holder', 'request', 'permits', 'priority', 'since', 'pod', 'followers'})
+end
+local function namespaces_of(object)
+  if not object.cap and not call('HGET', object.meta, 'shared') then
+    return nil
+  end
+  local is_weighted = object.extra > 0 and string.sub(object.id, 1, 10) == 'semaphore/'
+  local used = object.cap and shares.all(object) or shares.count(object.leases, is_weighted and object.weights)
+  local waiting, names = shares.count(object.queue), {}
+  for name in pairs(used) do
+    names[#names + 1] = name
+  end
+  for name in pairs(waiting) do
+    names[#names + 1] = not used[name] and name or nil
+  end
+  table.sort(names, function(one, other)
+    return (used[one] or 0) > (used[other] or 0) or used[one] == used[other] and one < other
+  end)
+  local rows = {}
+  for i = 1, math.min(#names, NAMESPACES) do
+    rows[i] = {namespace = names[i], inuse = used[names[i]], waiting = waiting[names[i]]}
+  end
+  return records.tabulate(rows, {'namespace', 'inuse', 'waiting'})
+end
+operation('permit_read', FREES, function()
+  local holders_limit = whole(1, 'holders_limit', 0, LONGEST_LIST)
+  local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
+  local object = object_for()
+  if object.cap and object.extra > 0 and in_use(object) - object.extra <= LONGEST_ARGS then
+    shares.recount(object) -- two resizes by an earlier release can leave the stamp as it was
+  elseif object.cap then
+    shares.all(object) -- before the end of the call, which stores a new count
+  end
+  finish()
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  local opened = #OBJECTS
+  local waiters = waiters_of(object, waiters_limit) -- first: dead ones leave the queue
+  local holds = not object.parent and hold_records.tabulate(object, holders_limit)
+  if #OBJECTS > opened then
+    finish() -- waiters have left the queues of further objects, and holds have opened their keys
+  end
+  local reply = {'read', until_moment(next_moment(object))}
+  local snapshot = {
+    now = text(NOW), hash = read_fields(object.meta), inuse = in_use(object), waiters = waiters, holds = holds,
+    waiting = call('ZCARD', object.queue), pauses = object.pause and {pauses.both(object)},
+  }
+  if not object.window then -- a start is not held
+    snapshot.holders, snapshot.holderstotal = holders_of(object, holders_limit), call('ZCARD', object.leases)
+  end
+  snapshot.competitors = object.conflict and competitors.tabulate(object, holders_limit)
+  snapshot.namespaces = namespaces_of(object)
+  if string.sub(object.id, 1, 5) == 'once/' then -- some waiters only wait until it is done, and stand in no queue
+    snapshot.listening = listening(object.meta)
+    snapshot.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+  end
+  return records.append(reply, snapshot)
+end)
+end
+do
+local listeners_of = lib[53]
+local awaited_key, meta_of = lib[6], lib[16]
+local records = lib[2]
+local read_request, waiter_row = lib[125], lib[127]
+local LONGEST_OBSTACLES = 200000
+local function absent_objects(limit)
+  local absent = {}
+  for _, id in ipairs(members_between(awaited_key(), '(' .. text(NOW), '+inf', limit)) do
+    if not call('HGET', meta_of(id), 'epoch') then
+      absent[#absent + 1] = id
+    end
+  end
+  return absent
+end
+operation('awaited_read', FREES, function()
+  local objects_limit = whole(1, 'objects_limit', 0, LONGEST_ARGS)
+  local waiters_limit = whole(2, 'waiters_limit', 0, LONGEST_ARGS)
+  local waiters, listeners = {}, {}
+  for _, id in ipairs(absent_objects(objects_limit)) do
+    for _, holder in ipairs(members(meta_of(id) .. ':queue', 0, waiters_limit - #waiters)) do
+      local request = call('HGET', meta_of(id) .. ':waiting', holder)
+      waiters[#waiters + 1] = waiter_row(request and read_request(request), id)
+    end
+    for _, listener in ipairs(listeners_of(meta_of(id), waiters_limit - #listeners)) do
+      listener.object = id
+      listeners[#listeners + 1] = listener
+    end
+  end
+  local obstacles = try('GET', PREFIX .. 'obstacles') or ''
+  return records.append({'read', -1}, {
+    now = text(NOW), obstacles = obstacles.err and '' or string.sub(obstacles, 1, LONGEST_OBSTACLES),
+    waiters = records.tabulate(waiters, {'object', 'holder', 'request', 'permits', 'priority', 'since', 'pod'}),
+    listeners = records.tabulate(listeners, {'object', 'request', 'who'}),
+  })
+end)
+end
+do
+local acquires = lib[109]
+local has_contender = lib[130]
+local is_uninvited, pod_fields = lib[62], lib[63]
+local record, wake = lib[35], lib[38]
+local moment_for, set_expiry, set_permits, ttl_for = lib[105], lib[106], lib[107], lib[108]
+local client_of = lib[68]
+local membership = lib[110]
+local alive_key, is_parked, request_key = lib[5], lib[14], lib[20]
+local newest = lib[115]
+local end_lease, entry_of, fits, is_too_large = lib[87], lib[88], lib[90], lib[93]
+local confirm = lib[116]
+local function first_item(ask, test)
+  for _, item in ipairs(ask.items) do
+    if test(item) then
+      return item.object
+    end
+  end
+  return nil
+end
+local function is_fixed(object)
+  return string.sub(object.id, 1, 6) == 'mutex/' or string.sub(object.id, 1, 8) == 'rwmutex/'
+end
+local function lease_of(ask, item)
+  local object = item.object
+  local holder = entry_of(object, ask)
+  local ends = call('ZSCORE', object.leases, holder)
+  if not ends then
+    return nil
+  end
+  local lease = score_of(ends) > NOW and membership.read(object, holder)
+  if lease then
+    return lease
+  end
+  end_lease(object, holder, ends)
+  return nil
+end
+local function is_of_predecessor(ask, lease)
+  return lease and lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
+    and call('PTTL', alive_key(lease.uid)) > 0
+end
+local function is_successor(ask, lease)
+  if not lease.only_client then
+    return false
+  end
+  return lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
+    or lease.claimed and (lease.request == ask.id or is_parked(lease.request))
+    or ask.ended and not lease.adopted
+    and string.find('\n' .. ask.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
+end
+local function predecessors_of(ask)
+  local client, names = client_of(ask.member), {}
+  if ask.ended or client == ask.member then
+    return nil
+  end
+  for _, item in ipairs(ask.items) do
+    local lease = item.lease
+    if lease.only_client and lease.only_client ~= client and not lease.claimed and not is_successor(ask, lease) then
+      names[#names + 1] = lease.only_client
+    end
+  end
+  return names[1] and table.concat(names, '\n')
+end
+local function may_shrink(ask, lease)
+  return is_successor(ask, lease) or lease.only_client == client_of(ask.member) and not ask.block
+end
+local function growth(ask, item)
+  local more = item.permits - item.lease.permits
+  local is_covered = more < 0 and not may_shrink(ask, item.lease) and (ask.hold or not is_fixed(item.object))
+  return is_covered and 0 or more
+end
+local function objection(ask, item)
+  local object, more = item.object, growth(ask, item)
+  if newest.stops(object, item.lease.token) then
+    return 'superseded'
+  elseif membership.is_crowded(item.lease, ask.member) then
+    return 'crowded'
+  elseif more ~= 0 and (is_fixed(object) or object.slots or item.lease.slots) then -- a slot's tokens must grow
+    return 'fixed'
+  elseif more > 0 and is_uninvited(ask.holder) then
+    return 'uninvited'
+  elseif more > 0 and is_too_large(object, item.permits) then
+    return 'impossible'
+  elseif more > 0 and (has_contender(object, ask.holder) or not fits(object, ask.holder, more)) then
+    return 'refused'
+  end
+  return nil
+end
+local function take_over(ask, lease, moment)
+  set_expiry(lease.object, lease.holder, moment)
+  if lease.listed then
+    acquires.clear(lease)
+    call('HDEL', lease.key, 'listed')
+  end
+  if ask.uid ~= '' or lease.only_member ~= ask.member then -- the lease must not end with an earlier pod
+    local pod, uid = pod_fields(ask.holder)
+    call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
+    for field, value in pairs({[pod] = ask.pod, [uid] = ask.uid, node = ask.node}) do
+      if value ~= '' then
+        call('HSET', lease.key, field, value)
+      end
+    end
+  end
+  if ask.client ~= (lease.client or '') then
+    call('HSET', lease.key, 'client', ask.client)
+  end
+  if lease.request ~= ask.id then
+    call('HSET', lease.key, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
+  end
+end
+local function keep_one(ask, item)
+  local object, lease, more = item.object, item.lease, growth(ask, item)
+  local waiter = lease.claimed and call('HGET', object.waiting, lease.holder)
+  lease.ttl = ttl_for(ask, object)
+  if lease.claimed then
+    confirm(object, lease.holder, waiter)
+  end
+  if waiter and waiter ~= ask.id then
+    wake(waiter, 'look') -- its grant may have been among the messages that are gone now
+  end
+  if more ~= 0 then
+    set_permits(object, lease.holder, item.permits, lease.permits)
+    membership.set(lease, 'permits', text(item.permits))
+    record(object, 'resized', ask.holder, lease.token, text(item.permits), '')
+  end
+  if lease.only_member == ask.member or is_successor(ask, lease) then
+    take_over(ask, lease, moment_for(ask, object))
+  elseif membership.renew(lease, ask.member, moment_for(ask, object)) then
+    record(object, 'joined', ask.holder, lease.token, '', ask.pod)
+  end
+  membership.set(lease, 'ttl', text(lease.ttl))
+end
+local function keep_all(ask)
+  ask.predecessors = predecessors_of(ask)
+  if ask.predecessors then
+    return 'held'
+  end
+  for _, item in ipairs(ask.items) do
+    local code = objection(ask, item)
+    if code then
+      return code, item.object
+    end
+  end
+  for _, item in ipairs(ask.items) do
+    item.token = item.lease.token
+    if not is_parked(ask.id) then -- the pod itself continues the lease, once it runs
+      keep_one(ask, item)
+    end
+  end
+  if is_parked(ask.id) and not first_item(ask, function(item) return item.lease.request == ask.id end) then
+    call('UNLINK', request_key(ask.id)) -- it has followed another request
+  end
+  return 'granted'
+end
+lib[167] = first_item
+lib[168] = is_of_predecessor
+lib[169] = keep_all
+lib[170] = lease_of
+end
+do
+local ages = lib[156]
+local stand_guard = lib[135]
+local conflicts = lib[157]
+local BACKFILL_SCAN, has_contender = lib[129], lib[130]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[145],
+  lib[146], lib[147], lib[148], lib[149], lib[150], lib[154]
+local finish, look_again, note_look = lib[161], lib[162], lib[164]
+local is_uninvited = lib[62]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[167], lib[168], lib[169], lib[170]
+local holds = lib[113]
+local announce, record = lib[28], lib[35]
+local key_lists = lib[44]
+local MAKES = lib[45]
+local add_lease, describe_lease, grant, moment_for = lib[101], lib[102], lib[103], lib[105]
+local max_hold = lib[114]
+local member_name = lib[70]
+local id_of, is_parked, lease_key, namespace_of, request_key = lib[12], lib[14], lib[15], lib[18], lib[20]
+local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[83],
+  lib[84], lib[85], lib[88], lib[90], lib[91], lib[92], lib[93], lib[97]
+local lifecycle, return_lease = lib[94], lib[99]
+local stands_in = lib[142]
+local plain = lib[60]
+local note_pod = lib[64]
+local records = lib[2]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[118], lib[122], lib[125], lib[128]
+local shares = lib[65]
+local acquire_shortcut = lib[165]
+local slot_pauses = lib[80]
+local serve = lib[159]
+local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
+local HOLDERS_NAMED = 3
+local NUMBER_OPTIONS = {final = true, hold = true, parallelism = true, time = true}
+local TEXT_OPTIONS = {
+  block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
+  work = true,
+}
+local function open_items(asked)
+  for _, item in ipairs(asked.items) do
+    item.object = object_named(item.id, MAKES)
+  end
+end
+local function read_pairs(asked)
+  for i = 11, #ARGV, 2 do
+    local name = ARGV[i - 1]
+    asked.is_plain = asked.is_plain and plain.OPTIONS[name]
+    if NUMBER_OPTIONS[name] then
+      asked[name] = whole(i, name, 0)
+    elseif TEXT_OPTIONS[name] then
+      asked[name] = ARGV[i]
+    else
+      asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
+    end
+  end
+  check_count(#asked.items)
+  local is_named = {}
+  for _, item in ipairs(asked.items) do
+    if is_named[item.id] then
+      error('KONDUCTOR ' .. item.id .. ' is named twice')
+    end
+    is_named[item.id] = true
+  end
+end
+local function read_arguments()
+  local asked = {
+    id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
+    priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
+    pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '', is_plain = true,
+    items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
+  }
+  read_pairs(asked)
+  asked.member = member_name(asked.pod, asked.uid, asked.node, asked.client)
+  asked.is_cancelled, asked.is_known = unpack(call('HMGET', request_key(asked.id), 'cancelled', 'holder'))
+  if #asked.items == 1 then
+    open_items(asked)
+  else
+    local is_open, refusal = pcall(open_items, asked)
+    if not is_open then
+      for i = 1, #OBJECTS do
+        if OBJECTS[i].changed then
+          conclude(OBJECTS[i]) -- a key that was created before the refusal gets its TTL
+        end
+      end
+      error(refusal, 0)
+    end
+  end
+  use_reservation(asked)
+  return asked
+end
+local function would_never_end(asked, object)
+  return asked.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
+end
+local function grant_at_once(asked)
+  local permits, object = asked.items[1].permits, asked.items[1].object
+  if object.waiters > 0 or not plain.is_plain(object.features, AT_ONCE_HANDLES)
+    or not fits(object, asked.holder, permits) or would_never_end(asked, object)
+    or is_parked(asked.id) or asked.is_cancelled or asked.is_known or is_uninvited(asked.holder) then
+    return nil
+  end
+  local moment = moment_for(asked, object)
+  if not add_lease(object, entry_of(object, asked), moment) then
+    return nil
+  end
+  local token = describe_lease(object, asked, permits, moment, false)
+  conclude(object)
+  announce(object)
+  return {'granted', -1, token, object.window and STARTED or until_moment(moment)}
+end
+local function grant_now(asked)
+  for _, item in ipairs(asked.items) do
+    key_lists.unwant(item.object, asked.id)
+    item.token = grant(item.object, asked, item.permits, moment_for(asked, item.object), false)
+    conflicts.note_grant(item.object, asked)
+  end
+  return 'granted'
+end
+local function awaited_by(asked)
+  local found
+  for _, item in ipairs(asked.items) do
+    local object = item.object
+    if stands_in(object, asked) then
+      if not fits(object, asked.holder, item.permits) or head_of(object) ~= entry_of(object, asked) then
+        return object
+      end
+      found = object
+    end
+  end
+  return found
+end
+local function wait_in_line(asked)
+  local leader, at = leader_of(asked)
+  local following = leader and follow(asked, leader, at)
+  if following then
+    return following, at, following == 'probing' and PROBE_WINDOW or nil
+  end
+  for _, item in ipairs(asked.missing or asked.items) do
+    local holder = entry_of(item.object, asked)
+    local rival = call('HGET', item.object.waiting, holder)
+    item.is_new = not rival
+    if rival and not read_request(rival) then
+      leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
+    elseif rival and rival ~= asked.id then
+      local code, next_change = challenge(asked, item.object, rival)
+      if code == 'duplicate' and asked.hold then
+        return 'probing', item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
+      elseif code then
+        return code, item.object, next_change
+      end
+    end
+  end
+  join_queues(asked, keep_request(asked))
+  serve()
+  if CALLER_TOKENS then
+    return 'granted'
+  end
+  return 'queued', first_item(asked, function(item) return not item.object.epoch end)
+    or #asked.items > 1 and awaited_by(asked) or nil
+end
+local function give_back_rest(asked)
+  for _, item in ipairs(asked.items) do
+    if item.lease then
+      local holder = entry_of(item.object, asked)
+      return_lease(item.object, holder)
+      forget_waiter(item.object, holder)
+      record(item.object, 'returned', asked.holder, item.lease.token, '', 'a part had ended')
+    end
+  end
+end
+local function step_aside(asked)
+  asked.missing = {}
+  for _, item in ipairs(asked.items) do
+    local holder = entry_of(item.object, asked)
+    if not item.object.epoch and asked.mode == 'wait' then
+      asked.missing[#asked.missing + 1] = item
+    elseif call('HGET', item.object.waiting, holder) == asked.id then
+      leave_queue(item.object, holder)
+    end
+  end
+end
+local function turn_away(asked)
+  for _, item in ipairs(asked.items) do
+    if stands_in(item.object, asked) then
+      leave_queue(item.object, entry_of(item.object, asked))
+      record(item.object, 'abandoned', asked.holder, '', '', '')
+    end
+    key_lists.unwant(item.object, asked.id)
+  end
+  return 'uninvited'
+end
+local function continue(asked)
+  local held = 0
+  for _, item in ipairs(asked.items) do
+    item.is_overdue = max_hold.check(item.object, asked.holder) <= NOW
+    item.lease = lease_of(asked, item)
+    held = held + (item.lease and 1 or 0)
+  end
+  local overdue = first_item(asked, function(item) return item.lease and item.is_overdue end)
+  local taken = overdue or first_item(asked, function(item) return is_of_predecessor(asked, item.lease) end)
+  if taken then
+    asked.remarks = overdue and {overdue = 1}
+    return asked.mode == 'try' and 'refused' or 'probing', taken, PROBE_WINDOW
+  elseif held == #asked.items then
+    return keep_all(asked)
+  elseif held > 0 then
+    local other = first_item(asked, function(item)
+      return item.lease and item.lease.request ~= asked.id and item.lease.request ~= 'pod/' .. asked.uid
+    end)
+    if other then
+      return asked.hold and 'probing' or 'fixed', other, asked.hold and PROBE_WINDOW
+    end
+    give_back_rest(asked)
+  end
+  return nil
+end
+local function decide(asked)
+  if asked.is_cancelled then
+    return 'cancelled'
+  end
+  local done = first_item(asked, function(item) return item.object.done end)
+  if done then
+    lifecycle.dismiss_queue(done, 'look') -- the waiters that its completion had no steps left for
+    return 'done', done
+  end
+  local endless = first_item(asked, function(item) return would_never_end(asked, item.object) end)
+  if endless then
+    return 'endless', endless
+  end
+  serve()
+  if CALLER_TOKENS then
+    return 'granted'
+  end
+  local code, decisive, next_change = continue(asked)
+  if code then
+    return code, decisive, next_change
+  elseif is_uninvited(asked.holder) then
+    return turn_away(asked)
+  end
+  local absent = first_item(asked, function(item) return not item.object.epoch end)
+  if absent then
+    step_aside(asked)
+    if asked.mode ~= 'wait' then
+      return 'absent', absent
+    end
+  end
+  local small = first_item(asked, function(item) return is_too_large(item.object, item.permits) end)
+  if small then
+    return 'impossible', small
+  end
+  local contested = conflicts.judge(asked)
+  if contested then
+    return 'superseded', contested
+  end
+  local busy = absent or first_item(asked, function(item) return item.object.pause end)
+    or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
+    or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
+  if busy and asked.mode == 'try' then
+    call('HINCRBY', busy.meta, 'refusals', 1)
+    return 'refused', busy
+  end
+  conflicts.enter(asked)
+  if not busy and not is_parked(asked.id) then
+    return grant_now(asked)
+  end
+  return wait_in_line(asked)
+end
+local function decide_for_hold(asked)
+  asked.step, asked.job, asked.index = asked.step or '', asked.job or '', asked.index or ''
+  asked.parallelism = asked.parallelism or 1
+  local code, object, next_change = holds.objection(asked)
+  if code then
+    return code, object, next_change
+  end
+  ages.identify(asked)
+  local all = asked.items
+  asked.items = holds.lacking(asked)
+  drop_outdated(asked)
+  code, object, next_change = decide(asked)
+  if code == 'granted' and #asked.items < #all then
+    asked.items, CALLER_TOKENS = all, false
+    code, object, next_change = continue(asked)
+  end
+  local joins = code == 'granted' and not is_parked(asked.id)
+  if joins then
+    local refusal, at, again = holds.objection(asked)
+    if refusal then
+      return refusal, at, again
+    end
+    ages.note_member(asked)
+  end
+  for _, item in ipairs(all) do
+    if item.hold and joins then
+      holds.join(item.hold, asked)
+    elseif item.hold and code == 'queued' then
+      holds.queue(item.hold, asked)
+    end
+  end
+  return code, object, next_change
+end
+local function few_holders(object)
+  local holders = object.window and {} or members(object.leases, 0, HOLDERS_NAMED + 1)
+  table.sort(holders)
+  return #holders > 0 and #holders <= HOLDERS_NAMED and table.concat(holders, ', ')
+end
+local function room_at(object, permits)
+  local lacking = in_use(object) + math.min(permits, object.permits) - object.permits
+  local rank = lacking - 1
+  if object.extra > 0 then
+    rank = math.max(0, rank - object.extra) -- the earliest that it can be, if the first starts tell no more
+    for i, holder in ipairs(members(object.leases, 0, math.min(lacking, LONGEST_ARGS))) do
+      lacking = lacking - tonumber(call('HGET', object.weights, holder) or 1)
+      rank = math.max(rank, i - 1)
+      if lacking <= 0 then
+        break
+      end
+    end
+  end
+  local last = rank >= 0 and call('ZRANGE', object.leases, text(rank), text(rank), 'WITHSCORES')[2]
+  return last and score_of(last) or NOW
+end
+local function share_at(object, namespace, permits)
+  local lacking, moment = shares.of(object, namespace) + math.min(permits, object.cap) - object.cap, NOW
+  for rank = 0, LONGEST_ARGS - 1, PAGE do
+    local rows = lacking > 0 and may_go_on() and members(object.leases, rank, PAGE, 'WITHSCORES') or {}
+    for i = 1, #rows, 2 do
+      moment = lacking > 0 and score_of(rows[i + 1]) or moment
+      if lacking > 0 and namespace_of(rows[i]) == namespace then
+        lacking = lacking - tonumber(object.extra > 0 and call('HGET', object.weights, rows[i]) or 1)
+      end
+    end
+  end
+  return moment
+end
+local function turn_at(object, holder, permits)
+  if not object.cap then
+    return room_at(object, permits + call('ZCARD', object.queue))
+  end
+  local own, waiting, ahead = namespace_of(holder), shares.count(object.queue, nil, BACKFILL_SCAN), 0
+  for namespace, count in pairs(waiting) do
+    ahead = ahead + math.min(count, math.max(0, object.cap - shares.of(object, namespace)))
+  end
+  return math.max(room_at(object, permits + ahead), share_at(object, own, permits + (waiting[own] or 0)))
+end
+local function retry_after(asked)
+  local moment = NOW
+  for _, item in ipairs(asked.items) do
+    local object = item.object
+    if object.window and object.permits > 0 then
+      moment = math.max(moment, turn_at(object, asked.holder, item.permits))
+    end
+    moment = math.max(moment, object.pause and object.pause.ends or 0)
+    moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0)
+  end
+  return moment > NOW and moment < math.huge and until_moment(moment) or nil
+end
+local function granted(asked)
+  local reply, more = {'granted', -1}, {}
+  for i, item in ipairs(asked.items) do
+    reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
+    reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
+    if item.object.conflict == 'Replace' then
+      more.replaceable = 1
+    end
+    if item.object.features.maxhold then
+      more.limited = 1
+    end
+  end
+  if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
+    more.slots = {}
+    for i, item in ipairs(asked.items) do
+      more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+    end
+  end
+  return records.append(reply, more)
+end
+operation('permit_acquire', GROWS, function()
+  local asked = read_arguments()
+  note_pod(PREFIX, asked.uid, asked.installation)
+  local reply = asked.is_plain and grant_at_once(asked)
+  if reply then
+    return reply
+  end
+  CALLER = not is_parked(asked.id) and asked.id
+  local code, object, next_change = (asked.hold and decide_for_hold or decide)(asked)
+  object = object or asked.items[1].object
+  local winner = code == 'superseded' and conflicts.lose(asked, object)
+  if code == 'granted' and asked.is_known then
+    wake_followers(asked.id)
+  end
+  CALLER_AT = CALLER and code == 'queued' and object
+  finish()
+  if code == 'granted' then
+    return granted(asked)
+  elseif code == 'held' then
+    return {code, -1, 'clients', asked.predecessors} -- the caller asks again with those that have `ended`
+  end
+  local rank = code == 'queued' and call('ZRANK', object.queue, entry_of(object, asked)) or 0
+  next_change = next_change or look_again(object, rank)
+  if code == 'queued' and CALLER then
+    next_change = stand_guard(object, next_change)
+    note_look(asked.id, next_change)
+  end
+  if code == 'queued' and not object.epoch then
+    code = 'absent'
+  end
+  local is_blocked_in_pod = asked.uid ~= '' and not asked.hold and (code == 'queued' or code == 'refused')
+  return records.append(records.append({code, next_change}, asked.remarks or {}), {
+    own_hold = is_blocked_in_pod and holds.of_pod(object, asked),
+    held_by = asked.uid ~= '' and code == 'queued' and few_holders(object),
+    object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
+    permits = object.permits, now_ms = text(NOW), retry_after_ms = code == 'refused' and retry_after(asked),
+    cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
+    paused_slots = object.slots and object.slots.lines, inherits_pause = object.pause ~= object.own_pause and 1,
+    winner = winner, pause = object.pause and object.pause.stored, must_ask = not asked.is_plain and 1,
+  })
+end, acquire_shortcut)
+end
+do
+local pass_place = lib[153]
+local finish = lib[161]
+local record = lib[35]
+local key_lists = lib[44]
+local membership = lib[110]
+local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
+local check_count, entry_of, object_named, object_of_key, return_lease = lib[84], lib[88], lib[97], lib[98],
+  lib[99]
+local leave_queue = lib[122]
+local function withdraw(object, request, caller, reason, member)
+  local holder = entry_of(object, {id = request, holder = caller})
+  local held = call('ZSCORE', object.leases, holder)
+  if held and call('HGET', lease_key(object, holder), 'request') == request then
+    return_lease(object, holder)
+    record(object, 'returned', caller, '', '', reason)
+  elseif held and member then
+    local lease = membership.read(object, holder)
+    membership.note_left(object, holder, member)
+    if lease and not membership.leave(lease, member) then
+      record(object, 'returned', caller, '', '', reason)
+    end
+  end
+  if call('HGET', object.waiting, holder) == request then
+    leave_queue(object, holder)
+    record(object, reason, caller, '', '', '')
+    if reason == 'timeout' and object.epoch then
+      call('HINCRBY', object.meta, 'timeouts', 1)
+    end
+  end
+end
+operation('permit_cancel', FREES, function()
+  local request, holder, reason = ARGV[1], ARGV[2], ARGV[3]
+  local member = #ARGV > 4 and ARGV[#ARGV - 1] == 'member' and ARGV[#ARGV]
+  local last = member and #ARGV - 2 or #ARGV
+  check_count(last - 2)
+  object_of_key()
+  for i = 4, last do
+    object_named(ARGV[i])
+  end
+  pass_place(request)
+  for _, object in ipairs(OBJECTS) do
+    withdraw(object, request, holder, reason, member)
+    key_lists.unwant(object, request)
+  end
+  call('UNLINK', request_key(request), wake_key(request))
+  call('HSET', request_key(request), 'cancelled', reason)
+  call('PEXPIRE', request_key(request), MEMORY_TTL)
+  finish()
+  return {'cancelled', -1}
+end)
+end
+do
+local await_creation = lib[144]
+local WATCHERS, finish, look_again, note_look = lib[160], lib[161], lib[162], lib[164]
+local is_uninvited = lib[62]
+local key_lists = lib[44]
+local moment_for, set_expiry = lib[105], lib[106]
+local is_parked, lease_key, request_key, sequence_key = lib[14], lib[15], lib[20], lib[21]
+local entry_of, object_named = lib[88], lib[97]
+local stands_in, sticking_point = lib[142], lib[143]
+local read_request = lib[125]
+local function is_outdated(object)
+  return object.has_new_spec or object.keyed ~= (object.parent and call('HGET', object.parent, 'keyed') or false)
+end
+local function look_of(object, holder)
+  if not object.ranks then
+    object.ranks = {}
+    for i, each in ipairs(call('ZRANGE', object.queue, 0, WATCHERS)) do
+      object.ranks[each] = i - 1
+    end
+  end
+  return object.ranks[holder] and look_again(object, object.ranks[holder]) or -1
+end
+local function renew_claim(object, request)
+  local holder = entry_of(object, request)
+  local t = call('HMGET', lease_key(object, holder), 'request', 'claim', 'since')
+  if t[1] ~= request.id or not t[2] then
+    return nil, look_of(object, holder)
+  end
+  local moment = moment_for(request, object)
+  set_expiry(object, holder, moment)
+  return tonumber(t[3]), moment == math.huge and -1 or math.floor(until_moment(moment) / 3)
+end
+local function places_of(request)
+  local places, is_missing = {}, false
+  for _, item in ipairs(request.items) do
+    local object = may_go_on() and object_named(item.id)
+    if not object or is_outdated(object) then
+      return nil
+    elseif stands_in(object, request) then
+      places[#places + 1] = object
+    elseif not object.epoch then
+      return nil
+    end
+    is_missing = is_missing or not object.epoch
+  end
+  return #places > 0 and (is_missing or #request.items == 1 or not sticking_point(request)) and places or nil
+end
+local function state_of(request)
+  local state, since, soonest = 'queued', request.since, -1
+  local places = places_of(request)
+  for _, object in ipairs(places or {}) do
+    local granted, ms = renew_claim(object, request)
+    if granted then
+      state, since = 'granted', granted
+    end
+    if ms >= 0 and (soonest < 0 or ms < soonest) then
+      soonest = ms
+    end
+    object.used = object.parent and true -- a key is kept while a request waits for it
+    if not object.epoch then
+      await_creation(object)
+    end
+  end
+  if not places or state == 'granted' and #places < #request.items
+    or state == 'queued' and is_uninvited(request.holder) then
+    return 'lost', request.since, -1
+  end
+  for _, item in ipairs(state == 'queued' and #request.items > 1 and request.items or {}) do
+    key_lists.want(object_named(item.id), request.id)
+  end
+  return state, since, soonest
+end
+operation('permit_heartbeat', FREES, function()
+  local reply = {'renewed', -1}
+  for _, id in ipairs(ARGV) do
+    local request = is_parked(id) and read_request(id)
+    local state, since, ms = 'absent', NOW, -1
+    if request then
+      call('PEXPIRE', request_key(id), PARKED_TTL)
+      state, since, ms = state_of(request)
+      if ms >= 0 then
+        note_look(id, ms)
+      end
+    end
+    reply[#reply + 1], reply[#reply + 2], reply[#reply + 3] = state, math.max(0, NOW - since), ms
+  end
+  call('PEXPIRE', sequence_key(), PARKED_TTL)
+  finish()
+  return reply
+end)
+end
+do
+local finish, next_moment = lib[161], lib[163]
+local record = lib[35]
+local keys = lib[48]
+local index_key = lib[13]
+local is_foreign, is_successor = lib[55], lib[56]
+local lifecycle, object_of_key = lib[94], lib[98]
+local FIELDS, records = lib[1], lib[2]
+local function changes_kind(object, spec)
+  return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
+end
+local function stored(object, field)
+  if field == 'permits' then
+    return text(object.permits)
+  elseif field == 'slots' then
+    return object.slots and object.slots.list or false
+  end
+  return call('HGET', object.meta, field)
+end
+local function differs(object, spec)
+  for _, field in ipairs({'labels', unpack(FIELDS.permit_spec)}) do
+    if stored(object, field) ~= (spec[field] or false) then
+      return true
+    end
+  end
+  return changes_kind(object, spec)
+end
+local function write(object, owner, spec, event)
+  keys.adapt(object, spec)
+  spec.owner = owner
+  lifecycle.write_spec(object, spec)
+  record(object, event, '', '', spec.permits, 'by ' .. owner)
+end
+local function create(object, owner, spec, event)
+  local former = lifecycle.former_epoch(object)
+  if not object.window ~= not spec.window or object.epoch and keys.changes_keyed(object, spec) then
+    former = false
+  end
+  if not former and not lifecycle.drop_leases(object) then
+    return 'unfinished', owner
+  end
+  lifecycle.begin_epoch(object, former)
+  lifecycle.end_ttls(object)
+  call('SADD', index_key(), object.id)
+  write(object, owner, spec, event)
+  if object.window then
+    lifecycle.rename_requests(object)
+  end
+  return 'created', owner
+end
+local function define(object, owner, spec)
+  if not object.epoch then
+    return create(object, owner, spec, 'created')
+  end
+  local current = call('HGET', object.meta, 'owner')
+  if is_successor(current, owner) then
+    return create(object, owner, spec, 'replaced')
+  elseif not differs(object, spec) and (current == owner or is_foreign(current, owner)) then
+    return 'unchanged', owner
+  elseif is_foreign(current, owner) then
+    return 'owned', current
+  elseif changes_kind(object, spec) then
+    return 'fixed', object.keyed and 'keyed' or ''
+  end
+  write(object, owner, spec, 'updated')
+  return 'updated', owner
+end
+operation('permit_define', GROWS, function()
+  local spec = records.read(3)
+  spec.labels = ARGV[2]
+  local object = object_of_key()
+  local code, owner = define(object, ARGV[1], spec)
+  if code == 'unfinished' then
+    return {code, 0}
+  end
+  finish()
+  if code == 'created' then
+    keys.announce_creation(object)
+  elseif code == 'updated' then
+    keys.wake_waiters(object)
+  end
+  return {code, until_moment(next_moment(object)), object.epoch, owner}
+end)
+end
+do
+local competitors = lib[155]
+local finish = lib[161]
+local announce, broadcast, record = lib[28], lib[30], lib[35]
+local keys = lib[48]
+local may_delete = lib[57]
+local lifecycle, object_for = lib[94], lib[96]
+local recall, remember = lib[42], lib[43]
+local function delete(object, request, owner)
+  if not lifecycle.dismiss_queue(object, 'deleted') then
+    return false
+  elseif owner == 'cli' or object.parent or not lifecycle.leave_leases(object) then
+    if not lifecycle.drop_leases(object) then
+      return false
+    end
+    call('UNLINK', object.meta, object.weights)
+    competitors.clear(object)
+    keys.unlist(object)
+  end
+  call('UNLINK', object.queue, object.ageing, object.waiting)
+  remember(object, request, owner)
+  remember(object, 'last-epoch', object.epoch)
+  remember(object, 'last-token', text(object.token))
+  object.fields = {}
+  record(object, 'deleted', '', '', '', 'by ' .. owner)
+  call('PEXPIRE', object.events, WAITER_TTL)
+  announce(object)
+  broadcast(object, 'deleted ' .. object.epoch)
+  return true
+end
+operation('permit_delete', FREES, function()
+  local request, owner = ARGV[1], ARGV[2]
+  local object = object_for()
+  local current = call('HGET', object.meta, 'owner')
+  local before = recall(object, request)
+  if before then
+    finish()
+    return {'deleted', -1, before}
+  elseif not object.epoch then
+    finish()
+    return {'absent', -1, ''}
+  elseif not may_delete(current, owner) and not object.parent then
+    finish()
+    return {'owned', -1, current}
+  end
+  if not delete(object, request, owner) then
+    return {'unfinished', 0}
+  end
+  return {'deleted', -1, current}
+end)
+end
+do
+local finish, next_moment = lib[161], lib[163]
+local broadcast, record = lib[30], lib[35]
+local keys = lib[48]
+local lifecycle, object_for = lib[94], lib[96]
+local recall, remember = lib[42], lib[43]
+operation('permit_reset', FREES, function()
+  local request, detail = ARGV[1], ARGV[2]
+  local object = object_for()
+  local before = recall(object, request)
+  if before then
+    finish()
+    return {'reset', until_moment(next_moment(object)), before}
+  elseif not object.epoch then
+    return {'absent', -1, ''}
+  end
+  if not lifecycle.drop_leases(object) then
+    return {'unfinished', 0}
+  end
+  keys.wake_waiters(object)
+  lifecycle.begin_epoch(object)
+  remember(object, request, object.epoch)
+  record(object, 'reset', '', '', '', detail)
+  finish()
+  broadcast(object, 'reset ' .. object.epoch)
+  return {'reset', until_moment(next_moment(object)), object.epoch}
+end)
+end
+do
+local finish, next_moment = lib[161], lib[163]
+local MAKES = lib[45]
+local moment_after = lib[104]
+local id_of, split_id = lib[12], lib[24]
+local pauses = lib[79]
+local object_for = lib[96]
+local recall, remember = lib[42], lib[43]
+local slot_pauses = lib[80]
+local slots = lib[81]
+operation('permit_pause', GROWS, function()
+  local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
+  local object = object_for(split_id(id_of(KEY)) and MAKES)
+  local names = slots.named(object, ARGV[5])
+  local code = not object.epoch and 'absent' or names and 'paused' or 'impossible'
+  if code == 'paused' and not recall(object, request) then
+    remember(object, request, 'paused')
+    local stored = end_of(ends) .. ' ' .. text(NOW) .. ' ' .. ARGV[3] .. '\n' .. ARGV[4]
+    for _, name in ipairs(names) do
+      slot_pauses.begin(object, name, stored)
+    end
+    if #names == 0 then
+      pauses.begin(object, stored)
+    end
+  end
+  finish()
+  local own, inherited = pauses.both(object)
+  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
+end)
+end
+do
+local finish, next_moment = lib[161], lib[163]
+local keys = lib[48]
+local pauses = lib[79]
+local object_for = lib[96]
+local recall, remember = lib[42], lib[43]
+local slot_pauses = lib[80]
+local slots = lib[81]
+operation('permit_resume', FREES, function()
+  local request, object = ARGV[1], object_for()
+  local code, names = recall(object, request), slots.named(object, ARGV[3])
+  if not code and not object.epoch then
+    code = object.inherited and object.inherited.version and 'unchanged' or 'absent'
+  elseif not code and not names then
+    code = 'impossible'
+  elseif not code then
+    code = #names == 0 and object.own_pause and 'resumed' or 'unchanged'
+    if code == 'resumed' then
+      pauses.remove(object, ARGV[2])
+    end
+    for _, name in ipairs(names) do
+      code = slot_pauses.remove(object, name, ARGV[2]) and 'resumed' or code
+    end
+    remember(object, request, code)
+  end
+  finish()
+  if code == 'resumed' then
+    keys.wake_waiters(object)
+  end
+  local own, inherited = pauses.both(object)
+  return {code, until_moment(next_moment(object)), text(NOW), own, inherited, object.slots and object.slots.lines or ''}
+end)
+end
+do
+local competitors = lib[155]
+local finish, next_moment = lib[161], lib[163]
+local pod_fields = lib[63]
+local hold_records = lib[112]
+local record, set, wake = lib[35], lib[37], lib[38]
+local keys = lib[48]
+local add_lease, moment_after, set_permits = lib[101], lib[104], lib[107]
+local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[66], lib[67], lib[68], lib[70]
+local membership = lib[110]
+local lease_key = lib[15]
+local pauses = lib[79]
+local in_use, lifecycle, object_for = lib[92], lib[94], lib[96]
+local FIELDS, records = lib[1], lib[2]
+local leave_queue = lib[122]
+local read_lost, restore = lib[58], lib[59]
+local recall = lib[42]
+local slots = lib[81]
+local function was_released(object, lease, member)
+  local since = tonumber(lease.since)
+  if not member then
+    return (tonumber(recall(object, 'released/' .. lease.holder) or '') or 0) >= since
+  end
+  return membership.left_at(object, lease.holder, member) >= since
+    or membership.left_at(object, lease.holder, client_of(member)) >= since
+end
+local function is_in_use(object, lease)
+  if was_released(object, lease) then
+    return false
+  elseif not lease.members and not lease.hold then
+    return not was_released(object, lease, member_name(lease.pod, lease.uid, lease.node, lease.client))
+  end
+  lease.left, lease.pod, lease.uid, lease.node, lease.client = {}, nil, nil, nil, nil -- a shared lease names no pod
+  for member in string.gmatch(lease.members or '', '[^\n]+') do
+    if #lease.left == MEMBERS_LIMIT then
+      break
+    end
+    lease.left[#lease.left + 1] = not (may_go_on() and was_released(object, lease, member)) and member or nil
+  end
+  return lease.hold or #lease.left > 0
+end
+local function call_off_wait(object, lease)
+  local request = call('HGET', object.waiting, lease.holder)
+  if request then
+    leave_queue(object, lease.holder)
+    wake(request, 'look')
+  end
+end
+local function bring_back(object, lease)
+  local moment, twin = moment_after(tonumber(lease.ttl)), lease_key(object, lease.holder)
+  call_off_wait(object, lease)
+  add_lease(object, lease.holder, moment)
+  if lease.permits ~= '1' then
+    set_permits(object, lease.holder, tonumber(lease.permits), 1)
+  end
+  local fields = {request = '', shared = lease.left and '1'}
+  for _, field in ipairs(FIELDS.holder) do
+    fields[field] = lease[field]
+  end
+  local pod, uid = pod_fields(lease.holder)
+  fields.holder, fields.pod, fields.uid = nil, nil, nil
+  fields[pod], fields[uid], fields.node = lease.pod or '', lease.uid or '', lease.node or ''
+  call('UNLINK', twin)
+  records.write(twin, fields)
+  for _, member in ipairs(lease.left or {}) do
+    call('HSET', twin, MEMBER .. member, end_of(moment))
+  end
+  if lease.hold then
+    hold_records.tend({lock = object.id, holder = lease.holder}, NOW)
+  end
+  if moment ~= math.huge then
+    call('PEXPIREAT', twin, text(moment))
+  end
+  object.token = math.max(object.token, tonumber(lease.token))
+end
+local function fill_window(object)
+  bring_back(object, {
+    holder = 'before the loss', token = text(object.token), permits = text(object.permits), since = text(NOW),
+    ttl = text(object.window),
+  })
+end
+local function revive(object, lost)
+  lifecycle.begin_epoch(object)
+  lifecycle.end_ttls(object)
+  object.epoch = lost.state.epoch
+  keys.list_restored(object, lost.spec, lost.within)
+  lifecycle.write_spec(object, lost.spec)
+  pauses.begin(object, lost.state.paused)
+  lost.state.paused = nil -- it may have ended meanwhile
+  if lost.state.done then
+    object.done, lost.state.sealed, lost.state.result = lost.state.done, '', lost.state.result or ''
+  end
+  records.write(object.meta, lost.state)
+  slots.define(object, lost.spec.slots) -- with their pauses
+  local delay = math.max(lost.delay, object.keyed and object.window or 0)
+  if delay > 0 and object.slots then
+    pauses.begin(object, text(NOW + delay) .. ' ' .. text(NOW) .. ' the controller\nleases with slots were lost')
+  elseif delay > 0 then
+    set(object, 'resumes', text(NOW + delay))
+  end
+  if object.window and object.permits > 0 then
+    fill_window(object)
+  end
+  local restored = 0
+  for _, lease in ipairs(lost.lists.holders or {}) do
+    if is_in_use(object, lease) then
+      bring_back(object, lease)
+      restored = restored + 1
+    end
+  end
+  for _, hold in ipairs(lost.lists.holds or {}) do
+    if hold.lock and hold.holder and hold.state and may_go_on() then
+      hold_records.restore(hold)
+      object.token = math.max(object.token, tonumber(hold.token) or 0)
+    end
+  end
+  for _, competitor in ipairs(lost.lists.competitors or {}) do
+    if competitor.name and may_go_on() then
+      competitors.put(object, competitor)
+    end
+  end
+  set(object, 'token', text(object.token))
+  record(object, 'restored', '', '', text(in_use(object)), text(restored) .. ' leases, for ' .. lost.spec.owner)
+end
+operation('permit_import', GROWS, function()
+  local lost = read_lost()
+  for _, lease in ipairs(lost.lists.holders or {}) do
+    if not (lease.holder and lease.token and lease.since and lease.ttl) or (lease.permits or '0') == '0' then
+      error('KONDUCTOR a lease must have a holder, a token, a start, a ttl and permits')
+    end
+  end
+  local object = object_for()
+  if not object.epoch and not lifecycle.drop_leases(object) then
+    return {'unfinished', 0}
+  end
+  local code = restore(object, lost, revive, finish)
+  return {code, until_moment(next_moment(object))}
+end)
+end
+do
+local lease_key = lib[15]
+local return_lease = lib[99]
+local forget_waiter = lib[118]
+local recall = lib[42]
+local function lease_to_run(object, holder, token)
+  local ends = call('ZSCORE', object.leases, holder)
+  local t = ends and call('HMGET', lease_key(object, holder), 'token', 'claim')
+  if t and t[1] and not t[2] and score_of(ends) > NOW and (token == '' or token == t[1]) then
+    return t[1]
+  end
+  local is_late = token ~= '' or recall(object, 'expired/' .. holder) == object.epoch
+  return nil, is_late and 'lost' or 'not-held'
+end
+local function stop_running(object, holder)
+  return_lease(object, holder)
+  if not call('ZSCORE', object.queue, holder) then
+    forget_waiter(object, holder)
+  end
+end
+lib[171] = lease_to_run
+lib[172] = stop_running
+end
+do
+local finish, next_moment = lib[161], lib[163]
+local broadcast, record = lib[30], lib[35]
+local USES = lib[47]
+local end_waits = lib[51]
+local lease_to_run, stop_running = lib[171], lib[172]
+local lifecycle, object_for = lib[94], lib[96]
+local memory_key, recall, remember = lib[40], lib[42], lib[43]
+local function repeated(object, holder, token)
+  local t = call('HMGET', object.meta, 'executor', 'sealed')
+  if t[1] ~= holder or (token ~= '' and token ~= t[2]) then
+    return 'done', t[1]
+  end
+  try('HSET', object.meta, 'executor', holder)
+  return 'already', holder
+end
+local function complete(object, request, holder, token, result)
+  local current, refusal = lease_to_run(object, holder, token)
+  if not current then
+    return refusal, ''
+  end
+  stop_running(object, holder)
+  lifecycle.dismiss_queue(object, 'look')
+  end_waits(object)
+  object.done = text(NOW)
+  call('HSET', object.meta, 'done', object.done, 'executor', holder, 'sealed', current, 'result', result)
+  remember(object, request, holder)
+  record(object, 'completed', holder, current, '', result)
+  return 'completed', holder
+end
+local function decide(object, request, holder, token, result)
+  local before = recall(object, request)
+  if before then
+    call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
+    return 'completed', before
+  elseif not object.epoch then
+    return 'absent', ''
+  elseif object.done then
+    return repeated(object, holder, token)
+  end
+  return complete(object, request, holder, token, result)
+end
+operation('once_complete', FREES, function()
+  local object = object_for(USES)
+  local code, executor = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
+  finish()
+  if code == 'completed' then
+    broadcast(object, 'open ' .. object.epoch .. ' 1 1 1 ' .. executor)
+  end
+  return {code, until_moment(next_moment(object)), executor}
+end)
+end
+do
+local finish, next_moment = lib[161], lib[163]
+local record = lib[35]
+local USES = lib[47]
+local lease_to_run, stop_running = lib[171], lib[172]
+local object_for = lib[96]
+local recall, remember = lib[42], lib[43]
+local function decide(object, request, holder, token, reason)
+  if recall(object, request) then
+    return 'failed'
+  elseif not object.epoch then
+    return 'absent'
+  elseif object.done then
+    return 'done'
+  end
+  local current, refusal = lease_to_run(object, holder, token)
+  if not current then
+    return refusal
+  end
+  stop_running(object, holder)
+  call('HINCRBY', object.meta, 'failures', 1)
+  call('HSET', object.meta, 'failed', text(NOW), 'failer', holder, 'reason', reason)
+  remember(object, request, 'failed')
+  record(object, 'failed', holder, current, '', reason)
+  return 'failed'
+end
+operation('once_fail', FREES, function()
+  local object = object_for(USES)
+  local code = decide(object, ARGV[1], ARGV[2], ARGV[3], ARGV[4])
+  finish()
+  return {code, until_moment(next_moment(object)), call('HGET', object.meta, 'executor') or ''}
+end)
+end
+do
+local finish = lib[161]
+local note_awaited = lib[33]
+local MAKES = lib[45]
+local keep_listener = lib[52]
+local object_for = lib[96]
+operation('once_wait', GROWS, function()
+  local object = object_for(MAKES)
+  local is_new = not object.done and keep_listener(object.meta, ARGV[1])
+  object.changed = is_new and object.epoch or object.changed
+  finish()
+  if not object.epoch then
+    note_awaited(object, is_new)
+    return {'absent', -1, '', 0, 0, 0, -1, ''}
+  end
+  local failures = tonumber(call('HGET', object.meta, 'failures') or '0')
+  if object.done then
+    return {'open', -1, object.epoch, 1, 1, failures, -1, call('HGET', object.meta, 'executor')}
+  end
+  local runner = call('ZRANGE', object.leases, 0, 0)[1] or ''
+  return {'waiting', -1, object.epoch, 1, 0, failures, -1, runner}
+end)
+end
+do
+local announce, broadcast, check_types, note_awaited, read_fields, save, set = lib[28], lib[30], lib[31],
+  lib[33], lib[34], lib[36], lib[37]
+local key_lists = lib[44]
+local keys = lib[48]
+local drop_listener, keep_listener, listening = lib[49], lib[52], lib[54]
+local id_of, waiters_key = lib[12], lib[25]
+local memory_key, next_epoch, recall = lib[40], lib[41], lib[42]
+local function is_whole(object)
+  return object.keyed and not object.parent
+end
+local WATCHERS = 6
+local PROGRESS_INTERVAL = 1000
+local PARTS = {
+  barrier = {'arrivals', 'cycles', 'coming', 'called'}, waitgroup = {'members', 'finished', 'coming', 'called'},
+  gate = {},
+}
+local function latch()
+  local id = id_of(KEY)
+  local object = {
+    id = id, meta = KEY, waiters = waiters_key(KEY), events = KEY .. ':events', parts = {}, fields = {},
+    changed = false,
+  }
+  local types = {waiters = 'zset', events = 'stream'}
+  for i, part in ipairs(PARTS[string.match(id, '^%a+')] or {}) do
+    object.parts[i] = KEY .. ':' .. part
+    object[part] = object.parts[i]
+    types[part] = part == 'called' and 'hash' or 'zset'
+  end
+  local flat = read_fields(object.meta)
+  local fields = {}
+  for i = 1, #flat, 2 do
+    fields[flat[i]] = flat[i + 1]
+  end
+  object.state = fields
+  object.epoch, object.keyed = fields.epoch or false, fields.keyed or false
+  keys.note_parent(object)
+  if not object.epoch then
+    check_types(object, types)
+  end
+  return object
+end
+local function number(object, field)
+  return tonumber(object.state[field] or '') or 0
+end
+local function change(object, field, value)
+  object.state[field] = value
+  set(object, field, value)
+  object.changed = true
+end
+local function clear_fields(object, fields)
+  for _, field in ipairs(fields) do
+    object.state[field] = nil
+    object.fields[field] = nil
+    call('HDEL', object.meta, field)
+  end
+end
+local function begin_life(object, phase, fields)
+  for _, part in ipairs(object.parts) do
+    call('UNLINK', part)
+  end
+  object.epoch = next_epoch(object)
+  change(object, 'epoch', object.epoch)
+  change(object, 'created', text(NOW))
+  change(object, 'phase', phase)
+  clear_fields(object, fields)
+  if is_whole(object) then
+    keys.end_all(object)
+  end
+end
+local function note_name(object, id, name)
+  if name and name ~= '' and name ~= id then
+    call('HSET', object.called, id, name)
+  end
+end
+local function register(object, request)
+  if keep_listener(object.meta, request) then
+    object.changed = true
+  end
+end
+local function await_creation(object, request)
+  note_awaited(object, keep_listener(object.meta, request))
+end
+local function unregister(object, request)
+  if drop_listener(object.meta, request) and object.epoch then
+    object.changed = true
+  end
+end
+local function open_for(object, field)
+  local opened = number(object, field)
+  return opened > 0 and math.max(0, NOW - opened) or 0
+end
+local function look_again(object, moment, request)
+  local left = until_moment(moment)
+  if left < 0 then
+    return -1
+  end
+  local rank = call('ZRANK', object.waiters, request) or 0
+  return rank <= WATCHERS and left + 25 * rank or left + 250 + 10 * rank
+end
+local function tell(object, word, cycle, count, target, reason)
+  local message = table.concat({word, object.epoch, cycle, text(count), text(target)}, ' ')
+  broadcast(object, reason and message .. ' ' .. reason or message)
+end
+local function tell_progress(object, count, target, note)
+  local shown = text(count) .. (note and ' ' .. note or '')
+  if object.state.phase == 'Waiting' and shown ~= (object.state.shown or '0')
+    and NOW - number(object, 'progress') >= PROGRESS_INTERVAL then
+    change(object, 'progress', text(NOW))
+    change(object, 'shown', shown)
+    local first = call('ZRANGE', object.waiters, 0, 0)[1]
+    tell(object, 'progress', object.state.cycle, count, target, note and (first or '-') .. ' ' .. note or first)
+  end
+end
+local function answered(object, request)
+  local before = recall(object, request)
+  if not before then
+    return nil
+  end
+  call('PEXPIRE', memory_key(object, request), MEMORY_TTL) -- a write, for callers that wait for replicas
+  local reply = {}
+  for word in string.gmatch(string.sub(before, 1, 1000), '%S+') do
+    reply[#reply + 1] = word
+  end
+  return reply
+end
+local function keep(object)
+  local count = listening(object.meta)
+  local moment = NOW + math.max(number(object, 'keyttl'), count > 0 and WAITER_TTL or 0)
+  moment = math.max(moment, number(object, 'deadline'))
+  key_lists.keep_until(object, moment, {object.meta, object.events, unpack(object.parts)})
+  key_lists.note_use(object, count, count > 0 and moment)
+end
+local function finish(object)
+  save(object)
+  if object.parent and object.epoch and (object.changed or object.used) then
+    keep(object)
+  end
+  if object.changed then
+    announce(object)
+  end
+end
+lib[173] = answered
+lib[174] = await_creation
+lib[175] = begin_life
+lib[176] = change
+lib[177] = clear_fields
+lib[178] = finish
+lib[179] = latch
+lib[180] = look_again
+lib[181] = note_name
+lib[182] = number
+lib[183] = open_for
+lib[184] = register
+lib[185] = tell
+lib[186] = tell_progress
+lib[187] = unregister
+lib[188] = is_whole
+end
+do
+local broadcast, record = lib[30], lib[35]
+local keys = lib[48]
+local change, finish, latch = lib[176], lib[178], lib[179]
+local index_key = lib[13]
+local is_foreign, is_successor = lib[55], lib[56]
+local records = lib[2]
+local read_lost, restore = lib[58], lib[59]
+local recall, remember = lib[42], lib[43]
+local function complete(spec, kind)
+  for _, field in ipairs(kind.fields) do
+    if field ~= 'keyttl' then
+      spec[field] = spec[field] or ''
+    end
+  end
+  return spec
+end
+local function differs(object, spec)
+  if keys.changes_keyed(object, spec) then
+    return true
+  end
+  for field, value in pairs(spec) do
+    if (object.state[field] or '') ~= value then
+      return true
+    end
+  end
+  return false
+end
+local function apply(object, spec, kind, event)
+  local former = {}
+  for field, value in pairs(spec) do
+    former[field] = object.state[field]
+    change(object, field, value)
+  end
+  if event == 'created' or event == 'replaced' or kind.restarts(former, spec) then
+    kind.begin(object)
+  end
+  if event then
+    record(object, event, '', '', spec.expected or '', 'by ' .. spec.owner)
+  end
+  kind.settle(object, former)
+end
+local function latch_kind(kind)
+  function kind.create(object, spec)
+    apply(object, spec, kind, 'created')
+    broadcast(object, 'defined ' .. object.epoch)
+  end
+  function kind.update(object, spec)
+    apply(object, spec, kind)
+  end
+  function kind.clear(object)
+    call('UNLINK', object.meta, unpack(object.parts))
+    remember(object, 'last-epoch', object.epoch)
+    object.epoch, object.keyed, object.state, object.fields = false, false, {}, {}
+  end
+  return kind
+end
+local function latch_for(use, kind)
+  local object = latch()
+  keys.follow(object, use, kind)
+  return object
+end
+local function define(kind)
+  local owner, spec = ARGV[1], complete(records.read(3), kind)
+  spec.labels = ARGV[2]
+  local object = latch()
+  kind.advance(object)
+  local current, epoch = object.state.owner, object.epoch
+  local code, event = 'updated', 'updated'
+  if not epoch then
+    code, event = 'created', 'created'
+    call('PERSIST', object.events)
+    call('SADD', index_key(), object.id)
+  elseif is_successor(current, owner) then
+    code, event = 'created', 'replaced'
+  elseif not differs(object, spec) and (current == owner or is_foreign(current, owner)) then
+    code = 'unchanged'
+  elseif is_foreign(current, owner) then
+    code, owner = 'owned', current
+  elseif keys.changes_keyed(object, spec) then
+    code = 'fixed'
+  end
+  if code == 'created' or code == 'updated' then
+    keys.adapt(object, spec)
+    spec.owner = owner
+    apply(object, spec, kind, event)
+  end
+  finish(object)
+  if object.epoch ~= epoch then
+    if epoch then broadcast(object, 'reset ' .. object.epoch) else keys.announce_creation(object) end
+  end
+  return {code, until_moment(kind.deadline(object)), object.epoch, owner}
+end
+local function import(kind, revive)
+  local lost = read_lost()
+  local object = latch_for(nil, kind)
+  local code = restore(object, lost, function()
+    call('PERSIST', object.events)
+    for field, value in pairs(complete(lost.spec, kind)) do
+      change(object, field, value)
+    end
+    kind.begin(object)
+    object.epoch = lost.state.epoch
+    keys.list_restored(object, lost.spec, lost.within)
+    for field, value in pairs(lost.state) do
+      change(object, field, value)
+    end
+    record(object, 'restored', '', '', revive(object, lost), 'for ' .. lost.spec.owner)
+    kind.settle(object, lost.spec)
+  end, finish)
+  return {code, until_moment(kind.deadline(object))}
+end
+local function reset(request, detail, kind)
+  local object = latch_for(nil, kind)
+  local before = recall(object, request)
+  if before then
+    return {'reset', until_moment(kind.deadline(object)), before}
+  elseif not object.epoch then
+    return {'absent', -1, ''}
+  end
+  kind.begin(object)
+  remember(object, request, object.epoch)
+  record(object, 'reset', '', '', '', detail)
+  finish(object)
+  broadcast(object, 'reset ' .. object.epoch)
+  return {'reset', until_moment(kind.deadline(object)), object.epoch}
+end
+lib[189] = define
+lib[190] = import
+lib[191] = latch_for
+lib[192] = latch_kind
+lib[193] = reset
+end
+do
+local notes = {}
+do
+  local function field(topic, id)
+    return ' ' .. topic .. ' ' .. id
+  end
+  function notes.last(object, topic, id)
+    local found = weigh({call('HGET', object.called, field(topic, id))})[1]
+    local cycle, value = string.match(found or '', '^(%d+) (.*)$')
+    return value, cycle
+  end
+  function notes.get(object, topic, id)
+    local value, cycle = notes.last(object, topic, id)
+    return cycle == object.state.cycle and value or nil
+  end
+  function notes.count(object, topic, id)
+    return tonumber(notes.get(object, topic, id) or '') or 0
+  end
+  function notes.put(object, topic, id, value)
+    call('HSET', object.called, field(topic, id), object.state.cycle .. ' ' .. value)
+  end
+  function notes.add(object, topic, id, count)
+    notes.put(object, topic, id, text(notes.count(object, topic, id) + count))
+  end
+  function notes.drop(object, topic, id)
+    call('HDEL', object.called, field(topic, id))
+  end
+end
+lib[194] = notes
+end
+do
+local number = lib[182]
+local legacy = lib[3]
+local notes = lib[194]
+local records = lib[2]
+local participants = {}
+do
+  function participants.of(id, first)
+    local who = records.read(first, {})
+    who.id, who.name, who.attempt, who.pool = id, who.name or '', who.attempt or '', who.pool or ''
+    who.uid = (who.pool ~= '' or who.attempt == '') and id or who.attempt
+    return who
+  end
+  local function name_of(object, id, at)
+    local name = weigh({call('HGET', object.called, id)})[1]
+    for _, event in ipairs(name and {} or call('XRANGE', object.events, text(at - 1), '+', 'COUNT', PAGE)) do
+      local fields = weigh(event[2])
+      name = fields[4] == id and fields[12] or name
+    end
+    return name or ''
+  end
+  local function adopt(object, counted)
+    local from = notes.get(object, 'adopted', 'until') or '(' .. text(number(object, 'done'))
+    local rows = members_between(counted, from, '+inf', LONGEST_ARGS, 'WITHSCORES')
+    for i = 1, #rows, 2 do
+      local id = rows[i]
+      local is_uid = legacy.is_uid(id) and may_go_on()
+      if is_uid and not (notes.get(object, 'tried', id) or notes.get(object, 'counted', id)) then
+        local name = name_of(object, id, tonumber(rows[i + 1]))
+        local pool = legacy.pool_of(name)
+        notes.put(object, 'counted', id, pool)
+        notes.put(object, 'counted', legacy.work_of(id, name), 'adopted')
+        notes.add(object, 'pool', pool, 1)
+      end
+    end
+    if #rows > 0 then
+      notes.put(object, 'adopted', 'until', rows[#rows])
+    end
+  end
+  local function rows_by_work(object, counted)
+    if not object.rows_by_work then
+      object.rows_by_work = {}
+      for _, row in ipairs(members_between(counted, '(' .. text(number(object, 'done')), '+inf', LONGEST_ARGS)) do
+        local id = string.match(row, '^%+?(.*)')
+        if legacy.is_uid(id) then
+          local pool = notes.get(object, 'counted', id) or ''
+          local work = pool ~= '' and pool or legacy.work_of(id, weigh({call('HGET', object.called, row)})[1] or '')
+          object.rows_by_work[work] = object.rows_by_work[work] or {}
+          table.insert(object.rows_by_work[work], row)
+        end
+      end
+    end
+    return object.rows_by_work
+  end
+  local function rows_of(object, counted, work)
+    local noted = notes.get(object, 'counted', work)
+    for _, row in ipairs({work, noted}) do
+      if (tonumber(call('ZSCORE', counted, row) or '') or 0) > number(object, 'done') then
+        return {row}
+      end
+    end
+    return (noted or notes.count(object, 'pool', work) > 0) and rows_by_work(object, counted)[work] or {}
+  end
+  function participants.repeated(object, counted, who)
+    if notes.get(object, 'tried', who.attempt) then
+      return {}
+    elseif not object.has_adopted then
+      object.has_adopted = true
+      adopt(object, counted)
+    end
+    local rows, earlier = rows_of(object, counted, who.id), {}
+    for i = 1, #rows - notes.count(object, 'attempt', who.attempt) do
+      local at = tonumber(call('ZSCORE', counted, rows[i]) or '') or 0
+      earlier[#earlier + 1] = at > 0 and at < who.before and rows[i] or nil
+    end
+    return earlier
+  end
+  function participants.forget_earlier(object, row, work)
+    if notes.get(object, 'counted', (string.gsub(row, '^%+', ''))) == work then
+      notes.add(object, 'pool', work, -1)
+    end
+    notes.drop(object, 'counted', work)
+    notes.put(object, 'withdrawn', work, '')
+  end
+  function participants.has(object, counted, id)
+    return call('ZSCORE', counted, id) or notes.get(object, 'counted', id)
+  end
+  function participants.beyond(object, who, count)
+    local ahead = notes.count(object, 'attempt', who.attempt) + count - notes.count(object, 'pool', who.pool)
+    return math.max(0, math.min(count, ahead))
+  end
+  function participants.tally(object, who, count, new)
+    notes.add(object, 'attempt', who.attempt, count)
+    notes.add(object, 'pool', who.pool, new)
+  end
+  function participants.is_new(object, counted, who)
+    if who.attempt == '' then
+      return not participants.has(object, counted, who.id)
+    end
+    adopt(object, counted)
+    if who.pool == '' then
+      local at = tonumber(call('ZSCORE', counted, who.id) or '') or 0
+      return not (at > number(object, 'done') or notes.get(object, 'counted', who.id)
+        or call('ZSCORE', counted, who.uid)
+        or notes.get(object, 'counted', legacy.work_of(who.uid, who.name)) == 'adopted'
+        or notes.count(object, 'attempt', who.attempt) == 0 and notes.count(object, 'pool', who.id) > 0
+          and #rows_of(object, counted, who.id) > 0) -- format 3 has a Job of one pod as a pool if it has no completions
+    elseif notes.get(object, 'tried', who.uid) then
+      return false
+    elseif call('ZSCORE', counted, who.id) and notes.get(object, 'counted', who.id) ~= who.pool then
+      notes.put(object, 'counted', who.id, who.pool) -- its name did not show its pool
+      notes.add(object, 'pool', who.pool, 1)
+    end
+    return participants.beyond(object, who, 1) > 0
+  end
+  function participants.note(object, who, is_new)
+    if who.attempt == '' or notes.get(object, 'tried', who.uid) then
+      return
+    elseif who.pool ~= '' then
+      participants.tally(object, who, 1, is_new and 1 or 0)
+    end
+    notes.put(object, 'tried', who.uid, '')
+    if who.pool ~= '' or is_new or not notes.get(object, 'counted', who.id) then
+      notes.put(object, 'counted', who.id, who.pool ~= '' and who.pool or who.uid)
+    end
+    notes.drop(object, 'withdrawn', who.id)
+  end
+  function participants.forget(object, who, was_counted)
+    if who.pool ~= '' then
+      participants.tally(object, who, -1, was_counted and -1 or 0)
+    end
+    notes.drop(object, 'tried', who.uid)
+    notes.drop(object, 'counted', who.id)
+  end
+  function participants.unused(counted, id)
+    return call('ZSCORE', counted, id) and '+' .. id or id
+  end
+end
+lib[195] = participants
+end
+do
+local legacy = lib[3]
+local notes = lib[194]
+local participants = lib[195]
+local coming = {}
+do
+  local SHOWN = 100
+  local function has_flag(json, field)
+    return string.find(json, '"' .. field .. '":true', 1, true) ~= nil
+  end
+  function coming.failure(object, id)
+    local noted = notes.get(object, 'failure', id) or ''
+    local at, lost, sentence, json = string.match(noted, '^(%d+) (%d+) ([^\n]*)\n(.*)')
+    return at and {
+      at = tonumber(at), lost = tonumber(lost), is_final = legacy.is_final(lost), sentence = sentence, json = json,
+      needs_action = not has_flag(json, 'is_superseded') and not has_flag(json, 'follows_superseded'),
+    }
+  end
+  function coming.list(object, counted, limit)
+    local list = {}
+    for _, row in ipairs(members(object.coming, 0, limit or SHOWN)) do
+      local id, name = string.match(row, '^([^\n]+)\n(.*)$')
+      if id and not participants.has(object, counted, id) then
+        local failure = coming.failure(object, id)
+        local done = failure and notes.count(object, 'pool', id) or 0 -- by any attempt
+        if failure then
+          failure.lost = failure.lost - done
+        end
+        list[#list + 1] = (done == 0 or failure.lost > 0) and {id = id, name = name, failure = failure} or nil
+      end
+    end
+    return list
+  end
+  function coming.needs_action(object, counted)
+    for _, participant in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+      if participant.failure and participant.failure.needs_action then
+        return true
+      end
+    end
+    return false
+  end
+  function coming.trouble(object, counted)
+    local first = coming.list(object, counted, math.min(SHOWN, call('ZCOUNT', object.coming, '-inf', 0)))[1]
+    return first and first.failure and first.failure.sentence
+  end
+  function coming.name(object, id, given)
+    if given ~= '' then
+      return given
+    end
+    for _, row in ipairs(members(object.coming, 0, SHOWN)) do
+      if string.sub(row, 1, #id + 1) == id .. '\n' then
+        return string.sub(row, #id + 2)
+      end
+    end
+    return ''
+  end
+end
+lib[196] = coming
+end
+do
+local record = lib[35]
+local answered, change, finish, tell = lib[173], lib[176], lib[178], lib[185]
+local latch_for = lib[191]
+local end_waits = lib[51]
+local id_of = lib[12]
+local remember = lib[43]
+local failing = {kinds = {}}
+function failing.latch(use)
+  local kind = failing.kinds[string.match(id_of(KEY), '^%a+')]
+  if not kind then
+    error('KONDUCTOR the key must be that of a barrier or a wait group, got ' .. KEY)
+  end
+  local object = latch_for(use, kind)
+  kind.advance(object)
+  return object, kind
+end
+function failing.fail(object, moment, reason, count, target)
+  change(object, 'phase', 'Failed')
+  change(object, 'failed', moment)
+  change(object, 'reason', reason)
+  end_waits(object)
+  record(object, 'failed', '', '', text(count), reason)
+  tell(object, 'failed', object.state.cycle, count, target, reason)
+end
+function failing.note_superseded(object, is_superseded)
+  local flag = is_superseded and not object.state.aborted and '1' or ''
+  if (object.state.superseded or '') ~= flag then
+    change(object, 'superseded', flag)
+  end
+end
+function failing.is_eager(object)
+  return call('HGET', object.parent or object.meta, 'onfailure') == 'Fail'
+end
+function failing.once(use, act)
+  local object, kind = failing.latch(use)
+  if not object.epoch then
+    return {'absent', -1, '', ''}
+  end
+  local code = (answered(object, ARGV[1]) or {})[1] or act(object, kind)
+  remember(object, ARGV[1], code)
+  finish(object)
+  local phase = object.state.phase
+  return {code, until_moment(kind.deadline(object)), phase, phase == 'Failed' and object.state.reason or ''}
+end
+lib[197] = failing
+end
+do
+local coming = lib[196]
+local read_fields = lib[34]
+local listeners_of, listening = lib[53], lib[54]
+local records = lib[2]
+local function named_rows(object, zset, limit, rank)
+  local scored, rows = members(zset, rank or 0, limit, 'WITHSCORES'), {'id at name'}
+  for first = 1, #scored, 2 * PAGE do
+    local ids = {}
+    for i = first, math.min(#scored, first + 2 * PAGE - 1), 2 do
+      ids[#ids + 1] = scored[i]
+    end
+    for i, name in ipairs(weigh(call('HMGET', object.called, unpack(ids)))) do
+      local count = #rows
+      rows[count + 1], rows[count + 2], rows[count + 3] = ids[i], scored[first + 2 * i - 1], name or ''
+    end
+  end
+  return rows
+end
+local function snapshot(object, kind, waiters_limit, own)
+  local expected = kind.counted and coming.list(object, object[kind.counted]) or {}
+  for _, participant in ipairs(expected) do
+    participant.failure = participant.failure and participant.failure.json
+  end
+  own.now, own.hash, own.waiting = text(NOW), read_fields(object.meta), listening(object.meta)
+  own.listeners = records.tabulate(listeners_of(object.meta, waiters_limit), {'request', 'who'})
+  own.coming = records.tabulate(expected, {'id', 'name', 'failure'})
+  return records.append({'read', until_moment(kind.deadline(object))}, own)
+end
+lib[198] = named_rows
+lib[199] = snapshot
+end
+do
+local announce, broadcast, record = lib[28], lib[30], lib[35]
+local keys = lib[48]
+local latch = lib[179]
+local drop_listeners = lib[50]
+local may_delete = lib[57]
+local recall, remember = lib[42], lib[43]
+operation('latch_delete', FREES, function()
+  local request, owner = ARGV[1], ARGV[2]
+  local object = latch()
+  local current = object.state.owner
+  local before = recall(object, request)
+  if before then
+    return {'deleted', -1, before}
+  elseif not object.epoch then
+    return {'absent', -1, ''}
+  elseif not may_delete(current, owner) and not object.parent then
+    return {'owned', -1, current}
+  end
+  call('UNLINK', object.meta, unpack(object.parts))
+  drop_listeners(object.meta)
+  keys.unlist(object)
+  remember(object, request, current)
+  remember(object, 'last-epoch', object.epoch)
+  record(object, 'deleted', '', '', '', 'by ' .. owner)
+  call('PEXPIRE', object.events, WAITER_TTL)
+  announce(object)
+  broadcast(object, 'deleted ' .. object.epoch)
+  return {'deleted', -1, current}
+end)
+end
+do
+local finish, latch, unregister = lib[178], lib[179], lib[187]
+operation('latch_leave', FREES, function()
+  local object = latch()
+  unregister(object, ARGV[1])
+  finish(object)
+  return {'left', -1}
+end)
+end
+do
+local coming = lib[196]
+local failing = lib[197]
+local record = lib[35]
+local MAKES, USES = lib[45], lib[47]
+local change, finish, number, tell_progress = lib[176], lib[178], lib[182], lib[186]
+local legacy = lib[3]
+local notes = lib[194]
+local participants = lib[195]
+local records = lib[2]
+local RECORDED = 50 -- failures of one report that the history gets
+local function read_arguments()
+  local list, has_failure = records.rows(3, 'participants', {at = true}), false
+  for _, row in ipairs(list) do
+    row.name = row.name or ''
+    if row.at then
+      has_failure = true
+      row.at, row.lost = tonumber(row.at), legacy.owed_text(row.owed, row.final == '1')
+      row.rest = row.sentence .. '\n' .. row.json
+    end
+  end
+  return list, has_failure
+end
+local function note_failure(object, each, rank)
+  local known = coming.failure(object, each.id)
+  if not each.at then
+    notes.drop(object, 'failure', each.id)
+    object.changed = object.changed or known
+  elseif not known or known.sentence .. '\n' .. known.json ~= each.rest then
+    local is_same = known and math.abs(known.at - each.at) < 1000 -- Kubernetes has the time in seconds
+    local at = is_same and known.at or math.min(NOW, each.at + 999)
+    notes.put(object, 'failure', each.id, text(at) .. ' ' .. each.lost .. ' ' .. each.rest)
+    object.changed = true
+    if not is_same and rank <= RECORDED then
+      record(object, 'participant-failed', each.id, '', '', each.sentence, each.name)
+    end
+  end
+end
+local function replace(object, counted, list)
+  local before, given = table.concat(members(object.coming, 0, LONGEST_ARGS), '\n'), {}
+  for _, each in ipairs(list) do
+    given[each.id] = true
+    if each.at and each.at < math.max(number(object, 'opened'), number(object, 'done')) then -- in an earlier cycle
+      each.at, each.gone = nil, true
+    end
+  end
+  for _, each in ipairs(coming.list(object, counted, LONGEST_ARGS)) do
+    list[#list + 1] = each.failure and not given[each.id] and each or nil
+  end
+  call('UNLINK', object.coming)
+  for rank, each in ipairs(list) do
+    local owed = given[each.id] and tonumber(each.lost or '') or 0
+    local is_paid = owed > 0 and notes.count(object, 'pool', each.id) >= owed
+    if not is_paid and not participants.has(object, counted, each.id) then
+      if given[each.id] then
+        note_failure(object, each, rank)
+      end
+      if not each.gone then
+        call('ZADD', object.coming, (each.at or each.failure) and rank - #list or 1, each.id .. '\n' .. each.name)
+      end
+    end
+  end
+  object.changed = object.changed or before ~= table.concat(members(object.coming, 0, LONGEST_ARGS), '\n')
+end
+local function tally(object, kind, unlisted)
+  local sum = {living = unlisted, lost = 0, urgent = 0, dropped = 0}
+  for _, each in ipairs(coming.list(object, object[kind.counted], LONGEST_ARGS)) do
+    local failure = each.failure
+    if not failure then
+      sum.living = sum.living + 1
+    elseif failure.needs_action then
+      sum.urgent, sum.needs_action = sum.urgent + failure.lost, true
+    else
+      sum.dropped = sum.dropped + math.max(1, failure.lost)
+    end
+    if failure and failure.lost > 0 then
+      sum.lost = sum.lost + failure.lost
+      sum.cause = sum.cause or failure.is_final and failure.at > number(object, 'reopened') and failure.sentence
+    end
+  end
+  return sum
+end
+local function is_superseded(object, kind, sum)
+  local state = object.state
+  if sum.needs_action then
+    return false
+  elseif state.holdsuperseded == '1' or state.phase == 'Failed' and state.superseded == '1' then
+    return true
+  end
+  return kind.is_blocked(object, sum.dropped, sum.living)
+end
+local function judge(object, kind, unlisted)
+  local phase = object.state.phase
+  if phase ~= 'Waiting' and phase ~= 'Failed' then
+    failing.note_superseded(object, false)
+    return 0
+  end
+  local sum = tally(object, kind, unlisted)
+  failing.note_superseded(object, is_superseded(object, kind, sum))
+  if not kind.is_blocked(object, sum.lost, sum.living) then
+    return 0
+  elseif phase == 'Waiting' and sum.cause and failing.is_eager(object) then
+    failing.fail(object, text(NOW), sum.cause, kind.progress(object))
+  end
+  return sum.urgent
+end
+operation('latch_expect', GROWS, function()
+  local epoch, unlisted = ARGV[1], whole(2, 'unlisted', 0)
+  local list, has_failure = read_arguments()
+  local object, kind = failing.latch(has_failure and epoch == '' and MAKES or USES)
+  if not object.epoch or epoch ~= '' and epoch ~= object.epoch then
+    finish(object)
+    return {'absent', -1, 0}
+  end
+  replace(object, object[kind.counted], list)
+  local lost = judge(object, kind, unlisted)
+  if has_failure and object.changed then
+    change(object, 'progress', '0') -- waiters hear of a failure at once
+    tell_progress(object, kind.progress(object))
+  end
+  finish(object)
+  if object.parent and not object.changed then -- the list is a new key in Redis
+    call('PEXPIRE', object.coming, math.max(1, call('PTTL', object.meta)))
+  end
+  return {'updated', -1, lost}
+end)
+end
+do
+local failing = lib[197]
+local record = lib[35]
+local USES = lib[47]
+local finish, tell_progress = lib[178], lib[186]
+local participants = lib[195]
+local records = lib[2]
+operation('latch_repeat', FREES, function()
+  local repeats = records.rows(1, 'repeats', {created = true})
+  for _, who in ipairs(repeats) do
+    who.attempt, who.before = who.attempt or '', tonumber(who.created) + 1000
+  end
+  local object, kind = failing.latch(USES)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  local code, counted = 'unchanged', object[kind.counted]
+  for _, who in ipairs((object.state.phase == 'Waiting' or object.state.phase == 'Failed') and repeats or {}) do
+    for _, row in ipairs(participants.repeated(object, counted, who)) do
+      code = 'left'
+      kind.take_back(object, row, who.id)
+      participants.forget_earlier(object, row, who.id)
+      record(object, 'withdrawn', row, '', text((kind.progress(object))), 'its work is done again', who.id)
+    end
+  end
+  if code == 'left' then
+    tell_progress(object, kind.progress(object))
+  end
+  finish(object)
+  return {code, until_moment(kind.deadline(object))}
+end)
+end
+do
+local coming = lib[196]
+local failing = lib[197]
+local change, finish = lib[176], lib[178]
+operation('latch_hold', GROWS, function()
+  local holder, superseded = ARGV[1], ARGV[2] == '1' and '1' or ''
+  local object, kind = failing.latch(nil)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  local state, code = object.state, 'unchanged'
+  local is_relevant = superseded == '' or (state.hold or holder) == holder
+  if state.phase == 'Waiting' and is_relevant then
+    if state.hold ~= holder then -- no status shows it, so it is not announced
+      call('HSET', object.meta, 'hold', holder)
+    end
+    if (state.holdsuperseded or '') ~= superseded then
+      change(object, 'holdsuperseded', superseded)
+      failing.note_superseded(object, superseded == '1' and not coming.needs_action(object, object[kind.counted]))
+      code = 'updated'
+    end
+  end
+  finish(object)
+  return {code, -1}
+end)
+end
+do
+local failing = lib[197]
+local MAKES = lib[45]
+local change = lib[176]
+operation('latch_fail', GROWS, function()
+  return failing.once(MAKES, function(object, kind)
+    local phase = object.state.phase
+    if phase == 'Open' or phase == 'Done' then
+      return 'open'
+    elseif phase == 'Failed' then
+      return 'unchanged'
+    end
+    if object.state.superseded ~= '1' then -- else the user only ends the waits for superseded work
+      change(object, 'aborted', '1')
+    end
+    failing.fail(object, text(NOW), ARGV[2] or '', kind.progress(object))
+    return 'updated'
+  end)
+end)
+end
+do
+local failing = lib[197]
+local record = lib[35]
+local USES = lib[47]
+local change, clear_fields = lib[176], lib[177]
+operation('latch_reopen', GROWS, function()
+  local timeout = whole(2, 'timeout', 0)
+  return failing.once(USES, function(object, kind)
+    local phase = object.state.phase
+    if phase == 'Failed' or phase == 'Waiting' and timeout > 0 then
+      record(object, 'reopened', '', '', '', ARGV[3])
+      clear_fields(object, {'failed', 'reason', 'aborted', 'superseded', 'holdsuperseded'})
+      change(object, 'phase', 'Waiting')
+      change(object, 'reopened', text(NOW))
+      kind.resume(object, timeout)
+      return 'updated'
+    elseif phase == 'Waiting' and failing.is_eager(object) then
+      change(object, 'reopened', text(NOW)) -- the controller may not have reported the failure yet
+    end
+    return 'unchanged'
+  end)
+end)
+end
+do
+local coming = lib[196]
+local failing = lib[197]
+local record = lib[35]
+local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[175], lib[176], lib[177],
+  lib[188], lib[181], lib[182], lib[185]
+local latch_kind = lib[192]
+local end_waits = lib[51]
+local notes = lib[194]
+local FIELDS = lib[1]
+local CYCLES_LIMIT = 10000
+local NAMED_MOST = 3
+local function target(object)
+  local quorum = number(object, 'quorum')
+  return quorum > 0 and quorum or number(object, 'expected')
+end
+local function is_cyclic(object)
+  return object.state.cyclic == '1'
+end
+local function arrived(object)
+  return call('ZCARD', object.arrivals)
+end
+local function deadline(object)
+  local moment = is_whole(object) and 0 or number(object, 'deadline')
+  return object.state.phase == 'Waiting' and moment > 0 and moment or math.huge
+end
+local function open(object)
+  local cycle, count = object.state.cycle, arrived(object)
+  change(object, 'opened', text(NOW))
+  change(object, 'lastcycle', cycle)
+  if is_cyclic(object) then
+    change(object, 'cycle', text(tonumber(cycle) + 1))
+    change(object, 'deadline', '')
+    change(object, 'shown', '0')
+    call('UNLINK', object.arrivals)
+  else
+    change(object, 'phase', 'Open')
+  end
+  end_waits(object)
+  record(object, 'opened', '', '', text(count), 'cycle=' .. cycle)
+  tell(object, 'open', cycle, count, target(object))
+end
+local function advance(object)
+  if object.epoch and deadline(object) <= NOW then
+    local reason = 'timeout with ' .. text(arrived(object)) .. '/' .. text(target(object)) .. ' arrived'
+    local trouble = coming.trouble(object, object.arrivals)
+    reason = trouble and reason .. '; ' .. trouble or reason
+    failing.fail(object, object.state.deadline, reason, arrived(object), target(object))
+  end
+end
+local function open_if_complete(object)
+  if object.state.phase == 'Waiting' and arrived(object) >= target(object) then
+    open(object)
+  end
+end
+local function set_deadline(object, timeout)
+  if object.state.phase == 'Failed' then
+    return -- the deadline shows whether it has failed by its timeout
+  end
+  timeout = timeout or number(object, 'timeout')
+  local start = number(object, 'created')
+  if is_cyclic(object) then
+    local first = call('ZRANGE', object.arrivals, 0, 0, 'WITHSCORES')
+    start = tonumber(first[2] or '')
+  end
+  start = start and math.max(start, number(object, 'reopened'))
+  change(object, 'deadline', timeout > 0 and start and not is_whole(object) and text(start + timeout) or '')
+end
+local function resume_deadline(object)
+  if object.state.phase == 'Waiting' and not object.state.deadline then
+    change(object, 'reopened', text(NOW))
+    set_deadline(object)
+  end
+end
+local function add_arrival(object, id, name)
+  call('ZADD', object.arrivals, text(NOW), id)
+  note_name(object, id, name)
+  record(object, 'arrived', id, '', text(arrived(object)), 'cycle=' .. object.state.cycle, name)
+  if is_cyclic(object) then
+    call('ZADD', object.cycles, object.state.cycle, id)
+    if call('ZCARD', object.cycles) > CYCLES_LIMIT then
+      call('ZREMRANGEBYRANK', object.cycles, 0, 0)
+    end
+    if arrived(object) == 1 then
+      set_deadline(object)
+    end
+  end
+end
+local function missing_names(object)
+  local left, names = target(object) - arrived(object), {}
+  if left < 1 or left > NAMED_MOST then
+    return nil
+  end
+  for i, each in ipairs(coming.list(object, object.arrivals)) do
+    names[i] = each.name
+  end
+  return #names == left and table.concat(names, ', ') or nil
+end
+local function progress(object)
+  local count, note, trouble = arrived(object), missing_names(object), coming.trouble(object, object.arrivals)
+  if trouble then
+    note = (note or text(target(object) - count) .. ' more') .. '; ' .. trouble
+  end
+  return count, target(object), note
+end
+local function begin_epoch(object)
+  begin_life(object, 'Waiting', {'lastcycle', 'opened', 'failed', 'reason', 'reopened', 'progress', 'shown', 'repeats'})
+  clear_fields(object, {'aborted', 'superseded', 'hold', 'holdsuperseded'})
+  change(object, 'cycle', '1')
+  set_deadline(object)
+end
+local BARRIER = latch_kind{
+  fields = FIELDS.barrier_spec,
+  begin = begin_epoch,
+  deadline = deadline,
+  restarts = function(former, spec) return former.cyclic ~= spec.cyclic end,
+  settle = function(object, former)
+    if object.state.phase == 'Waiting' and former.timeout ~= object.state.timeout then
+      set_deadline(object)
+    end
+    open_if_complete(object)
+    advance(object)
+  end,
+  counted = 'arrivals',
+  advance = advance,
+  progress = progress,
+  resume = function(object, timeout)
+    set_deadline(object, timeout > 0 and timeout or nil)
+    open_if_complete(object)
+  end,
+  take_back = function(object, row, work)
+    call('ZREM', object.arrivals, row)
+    call('HDEL', object.called, row)
+    notes.drop(object, 'present', row)
+    if row == work then -- the uid of its attempt stays, which must not count again
+      call('ZREM', object.cycles, row)
+    end
+    if is_cyclic(object) and arrived(object) == 0 then
+      set_deadline(object)
+    end
+  end,
+  is_blocked = function(object, lost, living)
+    return number(object, 'expected') - lost < target(object) and arrived(object) + living < target(object)
+  end,
+}
+failing.kinds.barrier = BARRIER
+lib[200] = BARRIER
+lib[201] = add_arrival
+lib[202] = advance
+lib[203] = arrived
+lib[204] = deadline
+lib[205] = is_cyclic
+lib[206] = open_if_complete
+lib[207] = progress
+lib[208] = resume_deadline
+lib[209] = set_deadline
+lib[210] = target
+end
+do
+local BARRIER = lib[200]
+local define = lib[189]
+operation('barrier_define', GROWS, function()
+  return define(BARRIER)
+end)
+end
+do
+local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[200],
+  lib[201], lib[202], lib[203], lib[204], lib[206], lib[207], lib[210]
+local coming = lib[196]
+local MAKES = lib[45]
+local answered, change, finish, note_name, number, tell_progress = lib[173], lib[176], lib[178], lib[181],
+  lib[182], lib[186]
+local latch_for = lib[191]
+local notes = lib[194]
+local participants = lib[195]
+local remember = lib[43]
+local function rename(object, who)
+  local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
+  if at and call('ZADD', object.arrivals, 'NX', at, who.id) == 1 then
+    call('ZREM', object.arrivals, who.uid)
+    note_name(object, who.id, who.name)
+  end
+end
+local function count_arrival(object, who)
+  local counted_in = who.ended and tonumber(call('ZSCORE', object.cycles, who.uid) or '')
+  if counted_in and (counted_in ~= number(object, 'cycle') or notes.get(object, 'tried', who.uid)) then
+    return 'already'
+  end
+  local is_new = participants.is_new(object, object.arrivals, who)
+  if is_new and object.state.phase ~= 'Waiting' and arrived(object) >= number(object, 'expected') then
+    return 'open'
+  end
+  participants.note(object, who, is_new)
+  if who.attempt ~= '' then
+    call('ZADD', object.cycles, object.state.cycle, who.uid) -- there the controller of any release looks for a pod
+  end
+  if who.pod then
+    notes.put(object, 'present', who.id, who.pod)
+  end
+  if not is_new then
+    rename(object, who)
+    change(object, 'repeats', text(number(object, 'repeats') + 1))
+    return 'already'
+  end
+  add_arrival(object, participants.unused(object.arrivals, who.id), coming.name(object, who.id, who.name))
+  return 'arrived'
+end
+local function arrive(object, request, who)
+  local cycle = object.state.cycle
+  local is_refused = object.state.phase == 'Failed' and not who.ended
+  local code = is_refused and 'failed' or count_arrival(object, who)
+  local count, expected, needed = arrived(object), number(object, 'expected'), target(object)
+  local next_change = until_moment(deadline(object))
+  if code == 'arrived' then
+    open_if_complete(object)
+    tell_progress(object, progress(object))
+  end
+  local phase = tonumber(object.state.lastcycle or '0') >= tonumber(cycle) and 'Open' or object.state.phase
+  local reply = {code, next_change, object.epoch, cycle, count, expected, needed, phase}
+  if code ~= 'failed' then
+    remember(object, request, table.concat(reply, ' '))
+  end
+  return reply
+end
+operation('barrier_arrive', GROWS, function()
+  local request, who = ARGV[1], participants.of(ARGV[2], 3)
+  local object = latch_for(MAKES, BARRIER)
+  advance(object)
+  if not object.epoch then
+    return {'absent', -1, '', '0', 0, 0, 0, '', ''}
+  end
+  local before = answered(object, request)
+  local reply = before or arrive(object, request, who)
+  finish(object)
+  reply[#reply + 1] = before and '' or object.state.reason or ''
+  return reply
+end)
+end
+do
+local BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline =
+  lib[200], lib[201], lib[202], lib[204], lib[205], lib[206], lib[207], lib[208]
+local MAKES = lib[45]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[174],
+  lib[178], lib[180], lib[182], lib[183], lib[184], lib[186], lib[187]
+local latch_for = lib[191]
+local participants = lib[195]
+local function awaited(object, holder, cycle)
+  if not is_cyclic(object) then
+    return 1
+  elseif cycle > 0 then
+    return cycle
+  end
+  return tonumber(call('ZSCORE', object.cycles, holder) or object.state.cycle)
+end
+local function arrive_again(object, holder, wanted)
+  local current = tonumber(object.state.cycle)
+  if object.state.phase ~= 'Waiting' or wanted < current or participants.has(object, object.arrivals, holder) then
+    return wanted
+  end
+  add_arrival(object, holder, '')
+  open_if_complete(object)
+  return current
+end
+local function state_of(object, wanted)
+  if number(object, 'lastcycle') >= wanted then
+    return 'open'
+  end
+  return object.state.phase == 'Failed' and 'failed' or 'waiting'
+end
+operation('barrier_wait', GROWS, function()
+  local request, holder, cycle, epoch = ARGV[1], ARGV[2], whole(3, 'cycle', 0), ARGV[4]
+  local object = latch_for(MAKES, BARRIER)
+  if not object.epoch then
+    await_creation(object, request)
+    return {'absent', -1, '', 0, 0, 0, -1, ''}
+  end
+  advance(object)
+  local wanted, code = awaited(object, holder, cycle), 'reset'
+  if epoch == '' or epoch == object.epoch then
+    wanted = epoch ~= '' and arrive_again(object, holder, wanted) or wanted
+    code = state_of(object, wanted)
+  end
+  if code == 'waiting' then
+    register(object, request)
+    resume_deadline(object)
+  else
+    unregister(object, request)
+  end
+  local present, needed, missing = progress(object)
+  tell_progress(object, present, needed, missing)
+  finish(object)
+  local count = code == 'open' and is_cyclic(object) and needed or present
+  return {
+    code, code == 'waiting' and look_again(object, deadline(object), request) or -1, object.epoch, wanted, count,
+    needed, code == 'open' and open_for(object, 'opened') or until_moment(deadline(object)),
+    object.state.reason or missing or '',
+  }
+end)
+end
+do
+local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[200], lib[202],
+  lib[203], lib[204], lib[205], lib[207], lib[209], lib[210]
+local record = lib[35]
+local USES = lib[47]
+local change, clear_fields, finish, tell_progress = lib[176], lib[177], lib[178], lib[186]
+local latch_for = lib[191]
+local notes = lib[194]
+local participants = lib[195]
+local memory_key = lib[40]
+local function withdraw(object, who)
+  local was_counted = call('ZREM', object.arrivals, who.id) == 1
+  call('ZREM', object.cycles, who.id, who.uid)
+  call('HDEL', object.called, who.id)
+  notes.drop(object, 'present', who.id)
+  participants.forget(object, who, was_counted)
+  record(object, 'withdrawn', who.id, '', text(arrived(object)), 'cycle=' .. object.state.cycle, who.name)
+  if object.state.phase == 'Open' and arrived(object) < target(object) then
+    clear_fields(object, {'lastcycle', 'opened', 'deadline'})
+    change(object, 'phase', 'Waiting')
+    change(object, 'reopened', text(NOW))
+    record(object, 'reopened', '', '', '', 'without ' .. who.name)
+  elseif is_cyclic(object) and arrived(object) == 0 then
+    set_deadline(object)
+  end
+  tell_progress(object, progress(object))
+end
+operation('barrier_withdraw', FREES, function()
+  local who = participants.of(ARGV[1], 2)
+  local object = latch_for(USES, BARRIER)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  advance(object)
+  local is_present = who.pod and notes.get(object, 'present', who.id) == who.pod
+    or not who.pod and object.state.phase ~= 'Open' and call('ZSCORE', object.arrivals, who.id)
+  if is_present then
+    withdraw(object, who)
+  end
+  if who.request then
+    try('SET', memory_key(object, who.request), 'absent' .. ' -1 0 0 0 0 0 -', 'NX', 'PX', MEMORY_TTL)
+  end
+  finish(object)
+  return {is_present and 'left' or 'unchanged', until_moment(deadline(object))}
+end)
+end
+do
+local BARRIER, advance, arrived = lib[200], lib[202], lib[203]
+local finish = lib[178]
+local latch_for = lib[191]
+local named_rows, snapshot = lib[198], lib[199]
+operation('barrier_read', FREES, function()
+  local limit, waiters_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
+  local object = latch_for(nil, BARRIER)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  advance(object)
+  finish(object)
+  return snapshot(object, BARRIER, waiters_limit, {
+    arrived = arrived(object), arrivals = named_rows(object, object.arrivals, limit),
+  })
+end)
+end
+do
+local BARRIER = lib[200]
+local reset = lib[193]
+operation('barrier_reset', FREES, function()
+  return reset(ARGV[1], ARGV[2], BARRIER)
+end)
+end
+do
+local BARRIER, arrived, is_cyclic, set_deadline = lib[200], lib[203], lib[205], lib[209]
+local change, clear_fields, note_name, number = lib[176], lib[177], lib[181], lib[182]
+local import = lib[190]
+local function revive(object, lost)
+  for _, arrival in ipairs(lost.lists.arrivals or {}) do
+    call('ZADD', object.arrivals, arrival.at, arrival.id)
+    note_name(object, arrival.id, arrival.name)
+    if is_cyclic(object) then
+      call('ZADD', object.cycles, object.state.cycle, arrival.id)
+    end
+  end
+  if object.state.phase == 'Open' then
+    change(object, 'lastcycle', '1')
+  elseif number(object, 'cycle') > 1 then -- each cycle before the current one has opened
+    change(object, 'lastcycle', text(number(object, 'cycle') - 1))
+  end
+  if object.state.phase == 'Waiting' and not lost.state.reopened then
+    set_deadline(object) -- the spec may have another timeout by now
+  elseif not lost.state.deadline then
+    clear_fields(object, {'deadline'})
+  end
+  return text(arrived(object))
+end
+operation('barrier_import', GROWS, function()
+  return import(BARRIER, revive)
+end)
+end
+do
+local coming = lib[196]
+local failing = lib[197]
+local record = lib[35]
+local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[173], lib[175],
+  lib[176], lib[177], lib[178], lib[182], lib[185], lib[186]
+local latch_for, latch_kind = lib[191], lib[192]
+local end_waits = lib[51]
+local participants = lib[195]
+local FIELDS = lib[1]
+local remember = lib[43]
+local function deadline()
+  return math.huge
+end
+local function counter(object)
+  return number(object, 'anonymous') + call('ZCARD', object.members)
+end
+local function begin_epoch(object)
+  begin_life(object, 'Idle', {'lastcycle', 'anonymous', 'added', 'done', 'progress', 'shown', 'repeats'})
+  clear_fields(object, {'failed', 'reason', 'reopened', 'aborted', 'superseded'})
+  change(object, 'cycle', '1')
+end
+local function repeated(object)
+  change(object, 'repeats', text(number(object, 'repeats') + 1))
+  return 'already'
+end
+local function begin_round(object)
+  if object.state.phase == 'Done' then
+    change(object, 'cycle', text(number(object, 'cycle') + 1))
+  end
+  change(object, 'phase', 'Waiting')
+end
+local function end_round(object)
+  local cycle = object.state.cycle
+  change(object, 'phase', 'Done')
+  change(object, 'done', text(NOW))
+  change(object, 'lastcycle', cycle)
+  end_waits(object)
+  record(object, 'done', '', '', object.state.added, 'round=' .. cycle)
+  tell(object, 'open', cycle, 0, number(object, 'added'))
+end
+local function progress(object)
+  return counter(object), number(object, 'added'), coming.trouble(object, object.finished)
+end
+local WAITGROUP = latch_kind{
+  fields = FIELDS.waitgroup_spec,
+  begin = begin_epoch,
+  deadline = deadline,
+  restarts = function() return false end,
+  settle = function() end,
+  counted = 'finished',
+  advance = function() end,
+  progress = progress,
+  resume = function(object)
+    if number(object, 'added') == 0 then
+      change(object, 'phase', 'Idle')
+    elseif counter(object) == 0 then
+      end_round(object)
+    end
+  end,
+  take_back = function(object, row, work)
+    if row == work then
+      call('ZREM', object.finished, row)
+    else
+      call('ZADD', object.finished, 0, row)
+    end
+    change(object, 'anonymous', text(number(object, 'anonymous') + 1))
+  end,
+  is_blocked = function(object, lost, living) return lost > 0 and living < counter(object) end,
+}
+failing.kinds.waitgroup = WAITGROUP
+local function change_counter(use, step)
+  local request, who, count = ARGV[1], participants.of(ARGV[2], 4), whole(3, 'count', 1)
+  local object = latch_for(use, WAITGROUP)
+  if not object.epoch then
+    return {'absent', -1, '', '0', 0, 0, ''}
+  end
+  local before = answered(object, request)
+  if before then
+    return before
+  end
+  local code = step(object, who, count)
+  local reply = {
+    code, -1, object.epoch, object.state.cycle, text(counter(object)), text(number(object, 'anonymous')),
+    object.state.phase,
+  }
+  if code ~= 'below' then
+    remember(object, request, table.concat(reply, ' '))
+    tell_progress(object, progress(object))
+  end
+  finish(object)
+  return reply
+end
+lib[211] = WAITGROUP
+lib[212] = begin_round
+lib[213] = change_counter
+lib[214] = counter
+lib[215] = end_round
+lib[216] = progress
+lib[217] = repeated
+end
+do
+local WAITGROUP = lib[211]
+local define = lib[189]
+operation('waitgroup_define', GROWS, function()
+  return define(WAITGROUP)
+end)
+end
+do
+local record = lib[35]
+local MAKES = lib[45]
+local change, note_name, number = lib[176], lib[181], lib[182]
+local notes = lib[194]
+local begin_round, change_counter, counter, repeated = lib[212], lib[213], lib[214], lib[217]
+local function is_done(object, who)
+  return call('ZSCORE', object.finished, who.uid)
+    or object.state.phase ~= 'Done'
+      and (notes.get(object, 'counted', who.id) or notes.get(object, 'withdrawn', who.id))
+end
+local function add(object, who, count)
+  local member = who.id
+  if member == '' then
+    change(object, 'anonymous', text(number(object, 'anonymous') + count))
+  elseif call('ZSCORE', object.members, member) or is_done(object, who) then
+    return repeated(object)
+  else
+    call('ZADD', object.members, text(NOW), member)
+    note_name(object, member, who.name)
+  end
+  change(object, 'added', text(number(object, 'added') + count))
+  if object.state.phase == 'Idle' or object.state.phase == 'Done' then
+    begin_round(object)
+  end
+  if member == '' and who.pool ~= '' then
+    notes.add(object, 'added', who.attempt, count)
+  end
+  record(object, 'added', member, '', text(count), 'counter=' .. text(counter(object)), who.name)
+  return 'added'
+end
+operation('waitgroup_add', GROWS, function()
+  return change_counter(MAKES, add)
+end)
+end
+do
+local coming = lib[196]
+local record = lib[35]
+local USES = lib[47]
+local change, note_name, number = lib[176], lib[181], lib[182]
+local notes = lib[194]
+local participants = lib[195]
+local change_counter, counter, end_round, repeated = lib[213], lib[214], lib[215], lib[217]
+local function take_unnamed(object, count)
+  local left = number(object, 'anonymous') - count
+  if left >= 0 then
+    change(object, 'anonymous', text(left))
+  end
+  return left >= 0
+end
+local function finish_unnamed(object, who, count)
+  if who.pool == '' then
+    return take_unnamed(object, count) and count or nil
+  end
+  local own = math.min(count, notes.count(object, 'added', who.attempt))
+  local new = participants.beyond(object, who, count - own)
+  if not take_unnamed(object, own + new) then
+    return nil
+  end
+  notes.add(object, 'added', who.attempt, -own)
+  participants.tally(object, who, count - own, new)
+  return own + new
+end
+local function finish_named(object, who)
+  local is_member = call('ZREM', object.members, who.id, who.uid) > 0
+  local at = tonumber(call('ZSCORE', object.finished, who.uid) or '') or math.huge
+  if not is_member and (at <= number(object, 'done') or notes.last(object, 'tried', who.uid)) then
+    return 0
+  end
+  local is_new = is_member or participants.is_new(object, object.finished, who)
+  if is_new and not is_member and not take_unnamed(object, 1) then
+    return nil
+  end
+  participants.note(object, who, is_new)
+  if is_new then
+    call('ZADD', object.finished, text(NOW), participants.unused(object.finished, who.uid))
+    note_name(object, who.uid, who.name)
+  end
+  return is_new and 1 or 0
+end
+local function finish_members(object, who, count)
+  local done = (who.id == '' and finish_unnamed or finish_named)(object, who, count)
+  if not done then
+    return 'below'
+  elseif done == 0 then
+    if who.id ~= '' and who.attempt ~= '' then
+      call('ZADD', object.finished, 'NX', 0, who.uid)
+    end
+    return repeated(object)
+  end
+  local name = coming.name(object, who.id, who.name)
+  record(object, 'finished', who.id, '', text(done), 'counter=' .. text(counter(object)), name)
+  if counter(object) == 0 and object.state.phase ~= 'Failed' then
+    end_round(object)
+  end
+  return 'finished'
+end
+operation('waitgroup_done', FREES, function()
+  return change_counter(USES, finish_members)
+end)
+end
+do
+local MAKES = lib[45]
+local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[174], lib[178],
+  lib[182], lib[183], lib[184], lib[186], lib[187]
+local latch_for = lib[191]
+local WAITGROUP, progress = lib[211], lib[216]
+operation('waitgroup_wait', GROWS, function()
+  local request, cycle, allow_idle = ARGV[1], whole(2, 'cycle', 0), ARGV[3] == '1'
+  local object = latch_for(MAKES, WAITGROUP)
+  if not object.epoch then
+    await_creation(object, request)
+    return {'absent', -1, '', 0, 0, 0, -1, ''}
+  end
+  local phase = object.state.phase
+  local wanted = cycle > 0 and cycle or number(object, 'cycle')
+  local code = 'waiting'
+  if phase == 'Done' or number(object, 'lastcycle') >= wanted or (phase == 'Idle' and allow_idle) then
+    code = 'open'
+    unregister(object, request)
+  elseif phase == 'Failed' then
+    code = 'failed'
+  else
+    register(object, request)
+  end
+  local left, added, trouble = progress(object)
+  tell_progress(object, left, added, trouble)
+  finish(object)
+  local open_ms = code == 'open' and open_for(object, 'done') or -1
+  local reason = code == 'failed' and object.state.reason or trouble or ''
+  return {code, -1, object.epoch, wanted, left, added, open_ms, reason}
+end)
+end
+do
+local latch_for = lib[191]
+local named_rows, snapshot = lib[198], lib[199]
+local WAITGROUP, counter = lib[211], lib[214]
+operation('waitgroup_read', FREES, function()
+  local limit, waiters_limit = whole(1, 'members_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
+  local object = latch_for(nil, WAITGROUP)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  local uncounted = call('ZCOUNT', object.finished, 0, 0)
+  return snapshot(object, WAITGROUP, waiters_limit, {
+    counter = counter(object),
+    members = named_rows(object, object.members, limit), memberstotal = call('ZCARD', object.members),
+    finished = named_rows(object, object.finished, limit, uncounted),
+    finishedtotal = call('ZCARD', object.finished) - uncounted,
+  })
+end)
+end
+do
+local reset = lib[193]
+local WAITGROUP = lib[211]
+operation('waitgroup_reset', FREES, function()
+  return reset(ARGV[1], ARGV[2], WAITGROUP)
+end)
+end
+do
+local change, note_name, number = lib[176], lib[181], lib[182]
+local import = lib[190]
+local WAITGROUP, counter = lib[211], lib[214]
+local function revive(object, lost)
+  for _, part in ipairs({'members', 'finished'}) do
+    for _, member in ipairs(lost.lists[part] or {}) do
+      call('ZADD', object[part], member.at, member.id)
+      note_name(object, member.id, member.name)
+    end
+  end
+  if lost.state.failed then
+    change(object, 'phase', 'Failed')
+  elseif number(object, 'added') > 0 then
+    change(object, 'phase', counter(object) == 0 and 'Done' or 'Waiting')
+  end
+  local round = number(object, 'cycle')
+  change(object, 'lastcycle', text(object.state.phase == 'Done' and round or round - 1))
+  return text(counter(object))
+end
+operation('waitgroup_import', GROWS, function()
+  return import(WAITGROUP, revive)
+end)
+end
+do
+local broadcast, record = lib[30], lib[35]
+local begin_life, change, is_whole, number, tell = lib[175], lib[176], lib[188], lib[182], lib[185]
+local latch_kind = lib[192]
+local end_waits = lib[51]
+local evaluated_key = lib[23]
+local FIELDS = lib[1]
+local EVALUATION_REST = 1000
+local function deadline(object)
+  local moment = is_whole(object) and 0 or number(object, 'deadline')
+  return object.state.verdict == 'Waiting' and moment > 0 and moment or math.huge
+end
+local function set_deadline(object)
+  local timeout = is_whole(object) and 0 or number(object, 'timeout')
+  change(object, 'deadline', timeout > 0 and text(number(object, 'created') + timeout) or '')
+end
+local function begin_epoch(object)
+  begin_life(object, 'Waiting', {
+    'override', 'opened', 'failed', 'reason', 'met', 'checks', 'evaluated', 'asked', 'progress', 'shown',
+    'superseded', 'supersededchecks',
+  })
+  change(object, 'verdict', 'Waiting')
+  change(object, 'cycle', '1')
+  set_deadline(object)
+end
+local function how_far(object)
+  return text(number(object, 'met')) .. '/' .. text(number(object, 'total')) .. ' met'
+end
+local EVENTS = {Open = 'opened', Failed = 'failed', Closed = 'closed', Waiting = 'waiting'}
+local function settle(object, why)
+  local override = object.state.override or ''
+  local phase = override ~= '' and override or object.state.verdict
+  if phase == object.state.phase then
+    return
+  end
+  change(object, 'phase', phase)
+  local ends_waits = phase == 'Open' or phase == 'Failed'
+  if ends_waits then
+    end_waits(object)
+  end
+  record(object, EVENTS[phase], '', '', '', why)
+  if ends_waits then
+    tell(object, phase == 'Open' and 'open' or 'failed', '1', number(object, 'met'), number(object, 'total'),
+      phase == 'Failed' and object.state.reason or nil)
+  else
+    broadcast(object, 'look ' .. object.epoch)
+  end
+end
+local function decide(object, verdict, moment, reason)
+  change(object, 'verdict', verdict)
+  change(object, verdict == 'Open' and 'opened' or 'failed', moment)
+  change(object, 'reason', reason)
+  if (object.state.override or '') ~= '' then
+    record(object, 'decided', '', '', '', verdict .. ', but ' .. object.state.override .. ' by hand')
+  end
+  settle(object, reason ~= '' and reason or how_far(object))
+end
+local function advance(object)
+  if object.epoch and deadline(object) <= NOW then
+    local missing = object.state.reason or ''
+    decide(object, 'Failed', object.state.deadline,
+      'timeout with ' .. how_far(object) .. (missing ~= '' and ' (' .. missing .. ')' or ''))
+  end
+end
+local function is_another_evaluated(object)
+  local latest = try('GET', evaluated_key())
+  return type(latest) == 'string' and latest ~= object.meta
+end
+local function ask(object)
+  if object.state.verdict ~= 'Waiting' or number(object, 'total') == 0 then
+    return math.huge
+  end
+  local asked, evaluated = number(object, 'asked'), number(object, 'evaluated')
+  if asked > 0 then
+    return asked
+  elseif NOW - evaluated < EVALUATION_REST then
+    return math.huge
+  elseif evaluated > 0 and not object.changed and is_another_evaluated(object) then
+    return math.huge
+  end
+  change(object, 'asked', text(NOW))
+  return NOW
+end
+local GATE = latch_kind{
+  fields = FIELDS.gate_spec,
+  advance = advance,
+  begin = begin_epoch,
+  deadline = deadline,
+  restarts = function() return false end,
+  settle = function(object, former)
+    if object.state.verdict ~= 'Waiting' then
+      return
+    end
+    if former.conditions and former.conditions ~= object.state.conditions then
+      for _, field in ipairs({'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}) do
+        change(object, field, '')
+      end
+    end
+    set_deadline(object)
+    advance(object)
+  end,
+}
+lib[218] = GATE
+lib[219] = advance
+lib[220] = ask
+lib[221] = deadline
+lib[222] = decide
+lib[223] = set_deadline
+lib[224] = settle
+end
+do
+local GATE = lib[218]
+local define = lib[189]
+operation('gate_define', GROWS, function()
+  return define(GATE)
+end)
+end
+do
+local GATE, advance, deadline, decide = lib[218], lib[219], lib[221], lib[222]
+local set = lib[37]
+local USES = lib[47]
+local change, finish, number, tell_progress = lib[176], lib[178], lib[182], lib[186]
+local latch_for = lib[191]
+local evaluated_key = lib[23]
+local EVALUATED_TTL = 5000
+local function note(object, verdict, fields)
+  local code, reason = 'unchanged', fields.reason
+  for field, value in pairs(fields) do
+    if (object.state[field] or '') ~= value then
+      change(object, field, value)
+      code = 'updated'
+    end
+  end
+  set(object, 'evaluated', text(NOW))
+  call('SET', evaluated_key(), object.meta, 'PX', EVALUATED_TTL)
+  set(object, 'asked', '')
+  if verdict ~= 'Waiting' then
+    decide(object, verdict, text(NOW), reason)
+    code = 'updated'
+  end
+  tell_progress(object, number(object, 'met'), number(object, 'total'), reason)
+  return code
+end
+operation('gate_evaluate', GROWS, function()
+  local epoch, conditions, met = ARGV[1], ARGV[2], text(whole(4, 'met', 0))
+  local object = latch_for(USES, GATE)
+  if not object.epoch then
+    return {'absent', -1, '', ''}
+  end
+  advance(object)
+  local code = 'unchanged'
+  if epoch ~= object.epoch or conditions ~= object.state.conditions then
+    code = 'reset'
+  elseif object.state.verdict == 'Waiting' then
+    code = note(object, ARGV[3], {
+      met = met, reason = ARGV[5], checks = ARGV[6], superseded = ARGV[7] or '', supersededchecks = ARGV[8] or '',
+    })
+  end
+  finish(object)
+  return {code, until_moment(deadline(object)), object.epoch, object.state.phase}
+end)
+end
+do
+local GATE, advance, deadline, settle = lib[218], lib[219], lib[221], lib[224]
+local MAKES = lib[45]
+local answered, change, finish = lib[173], lib[176], lib[178]
+local latch_for = lib[191]
+local remember = lib[43]
+operation('gate_override', GROWS, function()
+  local request, override = ARGV[1], ARGV[2]
+  if override ~= 'Open' and override ~= 'Closed' and override ~= '' then
+    error('KONDUCTOR argument override must be Open, Closed or empty, got ' .. override)
+  end
+  local object = latch_for(MAKES, GATE)
+  if not object.epoch then
+    return {'absent', -1, '', ''}
+  end
+  local before = answered(object, request)
+  if before then
+    return before
+  end
+  advance(object)
+  local code = 'unchanged'
+  if (object.state.override or '') ~= override then
+    code = 'updated'
+    change(object, 'override', override)
+    settle(object, override ~= '' and 'by hand' or 'by its conditions again')
+  end
+  local reply = {code, until_moment(deadline(object)), object.epoch, object.state.phase}
+  remember(object, request, table.concat(reply, ' '))
+  finish(object)
+  return reply
+end)
+end
+do
+local GATE, advance, ask, deadline = lib[218], lib[219], lib[220], lib[221]
+local MAKES = lib[45]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[174],
+  lib[178], lib[180], lib[182], lib[183], lib[184], lib[186], lib[187]
+local latch_for = lib[191]
+local function stay(object, request)
+  register(object, request)
+  local asked = ask(object)
+  local next_change = look_again(object, deadline(object), request)
+  if asked + UNATTENDED_AFTER <= NOW then
+    return next_change, 1
+  elseif asked < math.huge then
+    local moment = until_moment(asked + UNATTENDED_AFTER)
+    next_change = next_change < 0 and moment or math.min(next_change, moment)
+  end
+  return next_change, 0
+end
+operation('gate_wait', GROWS, function()
+  local request = ARGV[1]
+  local object = latch_for(MAKES, GATE)
+  if not object.epoch then
+    await_creation(object, request)
+    return {'absent', -1, '', 0, 0, 0, -1, '', '', 0}
+  end
+  advance(object)
+  local code = ({Open = 'open', Failed = 'failed'})[object.state.phase] or 'waiting'
+  local next_change, unattended = -1, 0
+  if code == 'waiting' then
+    next_change, unattended = stay(object, request)
+  else
+    unregister(object, request)
+  end
+  tell_progress(object, number(object, 'met'), number(object, 'total'), object.state.reason)
+  finish(object)
+  return {
+    code, next_change, object.epoch, 1, number(object, 'met'), number(object, 'total'),
+    code == 'open' and open_for(object, 'opened') or until_moment(deadline(object)),
+    object.state.reason or '', object.state.phase, unattended,
+  }
+end)
+end
+do
+local GATE, advance = lib[218], lib[219]
+local finish = lib[178]
+local latch_for = lib[191]
+local snapshot = lib[199]
+operation('gate_read', FREES, function()
+  local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
+  local object = latch_for(nil, GATE)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  advance(object)
+  finish(object)
+  return snapshot(object, GATE, waiters_limit, {})
+end)
+end
+do
+local GATE = lib[218]
+local reset = lib[193]
+operation('gate_reset', FREES, function()
+  return reset(ARGV[1], ARGV[2], GATE)
+end)
+end
+do
+local GATE, set_deadline = lib[218], lib[223]
+local import = lib[190]
+operation('gate_import', GROWS, function()
+  return import(GATE, function(object)
+    set_deadline(object)
+    return ''
+  end)
+end)
+end
+do
+local key_lists = lib[44]
+local id_of = lib[12]
+local KEYS_AT_ONCE = 20
+local VALUES_AT_ONCE = 2000
+local function earlier(one, other)
+  return (one < 0 or other < 0) and math.max(one, other) or math.min(one, other)
+end
+operation('keys_read', FREES, function()
+  local of_busy, rank, limit = ARGV[1] == 'busy', whole(2, 'rank', 0), whole(3, 'limit', 0)
+  local parent = KEY
+  local read = OPERATIONS[string.match(id_of(parent), '^%a+') .. '_read'] or OPERATIONS.permit_read
+  local chosen = key_lists.page(parent, of_busy, rank, math.min(limit, KEYS_AT_ONCE))
+  local newest = not of_busy and rank == 0 and #chosen > 0 and call('HGET', parent, 'newest')
+  local longest = call('HGET', parent, 'reach') or call('HGET', parent, 'ttl') or '0'
+  local reply, values = {'read', -1, text(NOW), 0, 0, longest, 0}, 0
+  ARGV = {unpack(ARGV, 4)}
+  local function append(key)
+    KEY, OBJECTS = parent .. '/' .. key, {}
+    local row = read()
+    for _, value in ipairs(row) do
+      values = values + (type(value) == 'table' and #value or 1)
+    end
+    if row[1] ~= 'read' then
+      key_lists.remove(parent, key)
+      return false
+    end
+    reply[#reply + 1], reply[#reply + 2] = key, row
+    reply[2] = earlier(reply[2], row[2])
+    return true
+  end
+  if newest then
+    append(newest)
+  end
+  for _, key in ipairs(chosen) do
+    rank = rank + ((key == newest or append(key)) and 1 or 0)
+    if values > VALUES_AT_ONCE or not may_go_on() then
+      break
+    end
+  end
+  reply[4], reply[5] = key_lists.counts(parent)
+  reply[7] = rank
+  return reply
+end)
+end
