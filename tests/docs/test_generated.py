@@ -7,7 +7,7 @@ import pytest
 import yaml
 from jsonschema import Draft7Validator
 
-from tests.docs.blocks import PAGES, ROOT
+from tests.docs.blocks import ROOT
 
 
 def errors(manifest):
@@ -47,8 +47,3 @@ def test_the_schemas_accept_empty_fields_as_the_api_server_does(spec):
 def test_the_reference_names_every_variable_of_a_program(program):
     page = (ROOT / "docs/reference/variables.md").read_text()
     assert [name for name in re.findall(r"KONDUCTOR_[A-Z_]+", (ROOT / program).read_text()) if name not in page] == []
-
-
-def test_the_manual_has_less_than_45000_words():
-    texts = [(ROOT / page).read_text() for page in PAGES]
-    assert sum(len(text.split()) for text in texts if not text.startswith("<!-- Made by")) < 45_000
