@@ -48,28 +48,28 @@ local TEXT_OPTIONS = {
 }
 
 -- Opens the objects of a request, and creates the keys among them.
-local function open_items(asked)
-  for _, item in ipairs(asked.items) do
+local function open_items(request)
+  for _, item in ipairs(request.items) do
     item.object = object_named(item.id, MAKES)
   end
 end
 
 -- Adds the further objects and the options in the arguments to a request.
-local function read_pairs(asked)
+local function read_pairs(request)
   for i = 11, #ARGV, 2 do
     local name = ARGV[i - 1]
-    asked.is_plain = asked.is_plain and plain.OPTIONS[name]
+    request.is_plain = request.is_plain and plain.OPTIONS[name]
     if NUMBER_OPTIONS[name] then
-      asked[name] = whole(i, name, 0)
+      request[name] = whole(i, name, 0)
     elseif TEXT_OPTIONS[name] then
-      asked[name] = ARGV[i]
+      request[name] = ARGV[i]
     else
-      asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
+      request.items[#request.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
     end
   end
-  check_count(#asked.items)
+  check_count(#request.items)
   local is_named = {}
-  for _, item in ipairs(asked.items) do
+  for _, item in ipairs(request.items) do
     if is_named[item.id] then
       error('KONDUCTOR ' .. item.id .. ' is named twice')
     end
@@ -79,20 +79,20 @@ end
 
 -- Returns the request as its arguments describe it, with the objects opened.
 local function read_arguments()
-  local asked = {
+  local request = {
     id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
     priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
     pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '', is_plain = true,
     items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
   }
-  read_pairs(asked)
-  asked.member = member_name(asked.pod, asked.uid, asked.node, asked.client)
+  read_pairs(request)
+  request.member = member_name(request.pod, request.uid, request.node, request.client)
   -- A request that was cancelled must not be granted by an acquire that arrives late.
-  asked.is_cancelled, asked.is_known = unpack(call('HMGET', request_key(asked.id), 'cancelled', 'holder'))
-  if #asked.items == 1 then
-    open_items(asked)
+  request.is_cancelled, request.is_known = unpack(call('HMGET', request_key(request.id), 'cancelled', 'holder'))
+  if #request.items == 1 then
+    open_items(request)
   else
-    local is_open, refusal = pcall(open_items, asked)
+    local is_open, refusal = pcall(open_items, request)
     if not is_open then
       for i = 1, #OBJECTS do
         if OBJECTS[i].changed then
@@ -102,49 +102,49 @@ local function read_arguments()
       error(refusal, 0)
     end
   end
-  use_reservation(asked)
-  return asked
+  use_reservation(request)
+  return request
 end
 
 -- True if the lease would never end: a ttl of -1 is the object's own, and no pod is known whose end would end it.
-local function would_never_end(asked, object)
-  return asked.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
+local function would_never_end(request, object)
+  return request.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
 end
 
 -- The common case: one object, no waiters, it fits, the holder is new. Returns the reply, or nil.
-local function grant_at_once(asked)
-  local permits, object = asked.items[1].permits, asked.items[1].object
+local function grant_at_once(request)
+  local permits, object = request.items[1].permits, request.items[1].object
   if object.waiters > 0 or not plain.is_plain(object.features, AT_ONCE_HANDLES)
-    or not fits(object, asked.holder, permits) or would_never_end(asked, object)
-    or is_parked(asked.id) or asked.is_cancelled or asked.is_known or is_uninvited(asked.holder) then
+    or not fits(object, request.holder, permits) or would_never_end(request, object)
+    or is_parked(request.id) or request.is_cancelled or request.is_known or is_uninvited(request.holder) then
     return nil
   end
-  local moment = moment_for(asked, object)
-  if not add_lease(object, entry_of(object, asked), moment) then
+  local moment = moment_for(request, object)
+  if not add_lease(object, entry_of(object, request), moment) then
     return nil
   end
-  local token = describe_lease(object, asked, permits, moment, false)
+  local token = describe_lease(object, request, permits, moment, false)
   conclude(object)
   announce(object)
   return {GRANTED, -1, token, object.window and STARTED or until_moment(moment)}
 end
 
-local function grant_now(asked)
-  for _, item in ipairs(asked.items) do
-    key_lists.unwant(item.object, asked.id)
-    item.token = grant(item.object, asked, item.permits, moment_for(asked, item.object), false)
-    conflicts.note_grant(item.object, asked)
+local function grant_now(request)
+  for _, item in ipairs(request.items) do
+    key_lists.unwant(item.object, request.id)
+    item.token = grant(item.object, request, item.permits, moment_for(request, item.object), false)
+    conflicts.note_grant(item.object, request)
   end
   return GRANTED
 end
 
 -- Returns the object that a queued request for several waits for. At others it may only keep its turn.
-local function awaited_by(asked)
+local function awaited_by(request)
   local found
-  for _, item in ipairs(asked.items) do
+  for _, item in ipairs(request.items) do
     local object = item.object
-    if stands_in(object, asked) then
-      if not fits(object, asked.holder, item.permits) or head_of(object) ~= entry_of(object, asked) then
+    if stands_in(object, request) then
+      if not fits(object, request.holder, item.permits) or head_of(object) ~= entry_of(object, request) then
         return object
       end
       found = object
@@ -153,113 +153,113 @@ local function awaited_by(asked)
   return found
 end
 
-local function wait_in_line(asked)
-  local leader, at = leader_of(asked)
-  local following = leader and follow(asked, leader, at)
+local function wait_in_line(request)
+  local leader, at = leader_of(request)
+  local following = leader and follow(request, leader, at)
   if following then
     return following, at, following == PROBING and PROBE_WINDOW or nil
   end
-  for _, item in ipairs(asked.missing or asked.items) do
-    local holder = entry_of(item.object, asked)
+  for _, item in ipairs(request.missing or request.items) do
+    local holder = entry_of(item.object, request)
     local rival = call('HGET', item.object.waiting, holder)
     item.is_new = not rival
     if rival and not read_request(rival) then
       leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
-    elseif rival and rival ~= asked.id then
-      local code, next_change = challenge(asked, item.object, rival)
-      if code == DUPLICATE and asked.hold then
+    elseif rival and rival ~= request.id then
+      local code, next_change = challenge(request, item.object, rival)
+      if code == DUPLICATE and request.hold then
         return PROBING, item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
       elseif code then
         return code, item.object, next_change
       end
     end
   end
-  join_queues(asked, keep_request(asked))
+  join_queues(request, keep_request(request))
   serve()
   if CALLER_TOKENS then
     return GRANTED
   end
-  return QUEUED, first_item(asked, function(item) return not item.object.epoch end)
-    or #asked.items > 1 and awaited_by(asked) or nil
+  return QUEUED, first_item(request, function(item) return not item.object.epoch end)
+    or #request.items > 1 and awaited_by(request) or nil
 end
 
 -- Returns the rest of a grant of which a part has ended, by a reset, a deletion or a shorter ttl.
-local function give_back_rest(asked)
-  for _, item in ipairs(asked.items) do
+local function give_back_rest(request)
+  for _, item in ipairs(request.items) do
     if item.lease then
-      local holder = entry_of(item.object, asked)
+      local holder = entry_of(item.object, request)
       return_lease(item.object, holder)
       forget_waiter(item.object, holder)
-      record(item.object, 'returned', asked.holder, item.lease.token, '', 'a part had ended')
+      record(item.object, 'returned', request.holder, item.lease.token, '', 'a part had ended')
     end
   end
 end
 
 -- Leaves all queues but those of missing objects that the request waits for. A misspelt name must not keep other
 -- requests from the rest.
-local function step_aside(asked)
-  asked.missing = {}
-  for _, item in ipairs(asked.items) do
-    local holder = entry_of(item.object, asked)
-    if not item.object.epoch and asked.mode == 'wait' then
-      asked.missing[#asked.missing + 1] = item
-    elseif call('HGET', item.object.waiting, holder) == asked.id then
+local function step_aside(request)
+  request.missing = {}
+  for _, item in ipairs(request.items) do
+    local holder = entry_of(item.object, request)
+    if not item.object.epoch and request.mode == 'wait' then
+      request.missing[#request.missing + 1] = item
+    elseif call('HGET', item.object.waiting, holder) == request.id then
       leave_queue(item.object, holder)
     end
   end
 end
 
 -- Refuses a guest that is not invited. It leaves the queues in which it stands.
-local function turn_away(asked)
-  for _, item in ipairs(asked.items) do
-    if stands_in(item.object, asked) then
-      leave_queue(item.object, entry_of(item.object, asked))
-      record(item.object, 'abandoned', asked.holder, '', '', '')
+local function turn_away(request)
+  for _, item in ipairs(request.items) do
+    if stands_in(item.object, request) then
+      leave_queue(item.object, entry_of(item.object, request))
+      record(item.object, 'abandoned', request.holder, '', '', '')
     end
-    key_lists.unwant(item.object, asked.id)
+    key_lists.unwant(item.object, request.id)
   end
   return UNINVITED
 end
 
 -- Continues what the holder has already. Returns what `decide` does, or nil if it has nothing.
-local function continue(asked)
+local function continue(request)
   local held = 0
-  for _, item in ipairs(asked.items) do
-    item.is_overdue = max_hold.check(item.object, asked.holder) <= NOW
-    item.lease = lease_of(asked, item)
+  for _, item in ipairs(request.items) do
+    item.is_overdue = max_hold.check(item.object, request.holder) <= NOW
+    item.lease = lease_of(request, item)
     held = held + (item.lease and 1 or 0)
   end
   -- A retry does not join an overdue lease. It queues anew when that has ended.
-  local overdue = first_item(asked, function(item) return item.lease and item.is_overdue end)
-  local taken = overdue or first_item(asked, function(item) return is_of_predecessor(asked, item.lease) end)
+  local overdue = first_item(request, function(item) return item.lease and item.is_overdue end)
+  local taken = overdue or first_item(request, function(item) return is_of_predecessor(request, item.lease) end)
   if taken then
-    asked.remarks = overdue and {overdue = 1}
-    return asked.mode == 'try' and REFUSED or PROBING, taken, PROBE_WINDOW
-  elseif held == #asked.items then
-    return keep_all(asked)
+    request.remarks = overdue and {overdue = 1}
+    return request.mode == 'try' and REFUSED or PROBING, taken, PROBE_WINDOW
+  elseif held == #request.items then
+    return keep_all(request)
   elseif held > 0 then
-    local other = first_item(asked, function(item)
-      return item.lease and item.lease.request ~= asked.id and item.lease.request ~= 'pod/' .. asked.uid
+    local other = first_item(request, function(item)
+      return item.lease and item.lease.request ~= request.id and item.lease.request ~= 'pod/' .. request.uid
     end)
     if other then
-      return asked.hold and PROBING or FIXED, other, asked.hold and PROBE_WINDOW
+      return request.hold and PROBING or FIXED, other, request.hold and PROBE_WINDOW
     end
-    give_back_rest(asked)
+    give_back_rest(request)
   end
   return nil
 end
 
 -- Returns a code, the object that decided it and, for a refusal, the moment to look again.
-local function decide(asked)
-  if asked.is_cancelled then
+local function decide(request)
+  if request.is_cancelled then
     return CANCELLED
   end
-  local done = first_item(asked, function(item) return item.object.done end)
+  local done = first_item(request, function(item) return item.object.done end)
   if done then
     lifecycle.dismiss_queue(done, 'look') -- the waiters that its completion had no steps left for
     return DONE, done
   end
-  local endless = first_item(asked, function(item) return would_never_end(asked, item.object) end)
+  local endless = first_item(request, function(item) return would_never_end(request, item.object) end)
   if endless then
     return ENDLESS, endless
   end
@@ -268,72 +268,72 @@ local function decide(asked)
   if CALLER_TOKENS then
     return GRANTED
   end
-  local code, decisive, next_change = continue(asked)
+  local code, decisive, next_change = continue(request)
   if code then
     return code, decisive, next_change
-  elseif is_uninvited(asked.holder) then
-    return turn_away(asked)
+  elseif is_uninvited(request.holder) then
+    return turn_away(request)
   end
-  local absent = first_item(asked, function(item) return not item.object.epoch end)
+  local absent = first_item(request, function(item) return not item.object.epoch end)
   if absent then
-    step_aside(asked)
-    if asked.mode ~= 'wait' then
+    step_aside(request)
+    if request.mode ~= 'wait' then
       return ABSENT, absent
     end
   end
-  local small = first_item(asked, function(item) return is_too_large(item.object, item.permits) end)
+  local small = first_item(request, function(item) return is_too_large(item.object, item.permits) end)
   if small then
     return IMPOSSIBLE, small
   end
-  local contested = conflicts.judge(asked)
+  local contested = conflicts.judge(request)
   if contested then
     return SUPERSEDED, contested
   end
-  local busy = absent or first_item(asked, function(item) return item.object.pause end)
-    or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
-    or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
-  if busy and asked.mode == 'try' then
+  local busy = absent or first_item(request, function(item) return item.object.pause end)
+    or first_item(request, function(item) return not fits(item.object, request.holder, item.permits) end)
+    or first_item(request, function(item) return has_contender(item.object, request.holder) end)
+  if busy and request.mode == 'try' then
     call('HINCRBY', busy.meta, 'refusals', 1)
     return REFUSED, busy
   end
-  conflicts.enter(asked)
-  if not busy and not is_parked(asked.id) then
-    return grant_now(asked)
+  conflicts.enter(request)
+  if not busy and not is_parked(request.id) then
+    return grant_now(request)
   end
-  return wait_in_line(asked)
+  return wait_in_line(request)
 end
 
 -- Decides for a pod of a hold. It queues only for what the hold lacks, and then joins all leases.
-local function decide_for_hold(asked)
-  asked.step, asked.job, asked.index = asked.step or '', asked.job or '', asked.index or ''
-  asked.parallelism = asked.parallelism or 1
-  local code, object, next_change = holds.objection(asked)
+local function decide_for_hold(request)
+  request.step, request.job, request.index = request.step or '', request.job or '', request.index or ''
+  request.parallelism = request.parallelism or 1
+  local code, object, next_change = holds.objection(request)
   if code then
     return code, object, next_change
   end
-  ages.identify(asked)
-  local all = asked.items
-  asked.items = holds.lacking(asked)
-  drop_outdated(asked)
-  code, object, next_change = decide(asked)
-  if code == GRANTED and #asked.items < #all then
-    asked.items, CALLER_TOKENS = all, false
-    code, object, next_change = continue(asked)
+  ages.identify(request)
+  local all = request.items
+  request.items = holds.lacking(request)
+  drop_outdated(request)
+  code, object, next_change = decide(request)
+  if code == GRANTED and #request.items < #all then
+    request.items, CALLER_TOKENS = all, false
+    code, object, next_change = continue(request)
   end
-  local joins = code == GRANTED and not is_parked(asked.id)
+  local joins = code == GRANTED and not is_parked(request.id)
   if joins then
     -- This call may have given the hold's slot to a waiter ahead of it. The client then returns its grant.
-    local refusal, at, again = holds.objection(asked)
+    local refusal, at, again = holds.objection(request)
     if refusal then
       return refusal, at, again
     end
-    ages.note_member(asked)
+    ages.note_member(request)
   end
   for _, item in ipairs(all) do
     if item.hold and joins then
-      holds.join(item.hold, asked)
+      holds.join(item.hold, request)
     elseif item.hold and code == QUEUED then
-      holds.queue(item.hold, asked)
+      holds.queue(item.hold, request)
     end
   end
   return code, object, next_change
@@ -394,12 +394,12 @@ end
 
 -- Returns the time until the windows of a refused request have room for it and its pauses have ended. Returns nil if
 -- it lacks neither, or a pause has no end.
-local function retry_after(asked)
+local function retry_after(request)
   local moment = NOW
-  for _, item in ipairs(asked.items) do
+  for _, item in ipairs(request.items) do
     local object = item.object
     if object.window and object.permits > 0 then
-      moment = math.max(moment, turn_at(object, asked.holder, item.permits))
+      moment = math.max(moment, turn_at(object, request.holder, item.permits))
     end
     moment = math.max(moment, object.pause and object.pause.ends or 0)
     moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0)
@@ -408,11 +408,11 @@ local function retry_after(asked)
 end
 
 -- Returns the reply to a grant. `slots` has those of each object. `replaceable` and `limited` holders may be stopped.
-local function granted(asked)
+local function granted(request)
   local reply, more = {GRANTED, -1}, {}
-  for i, item in ipairs(asked.items) do
+  for i, item in ipairs(request.items) do
     reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
-    reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
+    reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(request, item.object))
     if item.object.conflict == 'Replace' then
       more.replaceable = 1
     end
@@ -420,54 +420,54 @@ local function granted(asked)
       more.limited = 1
     end
   end
-  if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
+  if first_item(request, function(item) return item.object.slots or item.lease and item.lease.slots end) then
     more.slots = {}
-    for i, item in ipairs(asked.items) do
-      more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+    for i, item in ipairs(request.items) do
+      more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, request)), 'slots') or ''
     end
   end
   return records.append(reply, more)
 end
 
 operation('permit_acquire', GROWS, function()
-  local asked = read_arguments()
-  note_pod(PREFIX, asked.uid, asked.installation)
-  local reply = asked.is_plain and grant_at_once(asked)
+  local request = read_arguments()
+  note_pod(PREFIX, request.uid, request.installation)
+  local reply = request.is_plain and grant_at_once(request)
   if reply then
     return reply
   end
-  CALLER = not is_parked(asked.id) and asked.id
-  local code, object, next_change = (asked.hold and decide_for_hold or decide)(asked)
-  object = object or asked.items[1].object
-  local winner = code == SUPERSEDED and conflicts.lose(asked, object)
-  if code == GRANTED and asked.is_known then
-    wake_followers(asked.id)
+  CALLER = not is_parked(request.id) and request.id
+  local code, object, next_change = (request.hold and decide_for_hold or decide)(request)
+  object = object or request.items[1].object
+  local winner = code == SUPERSEDED and conflicts.lose(request, object)
+  if code == GRANTED and request.is_known then
+    wake_followers(request.id)
   end
   CALLER_AT = CALLER and code == QUEUED and object
   finish()
   if code == GRANTED then
-    return granted(asked)
+    return granted(request)
   elseif code == HELD then
-    return {code, -1, 'clients', asked.predecessors} -- the caller asks again with those that have `ended`
+    return {code, -1, 'clients', request.predecessors} -- the caller asks again with those that have `ended`
   end
-  local rank = code == QUEUED and call('ZRANK', object.queue, entry_of(object, asked)) or 0
+  local rank = code == QUEUED and call('ZRANK', object.queue, entry_of(object, request)) or 0
   next_change = next_change or look_again(object, rank)
   if code == QUEUED and CALLER then
     next_change = stand_guard(object, next_change)
-    note_look(asked.id, next_change)
+    note_look(request.id, next_change)
   end
   if code == QUEUED and not object.epoch then
     code = ABSENT
   end
-  local is_blocked_in_pod = asked.uid ~= '' and not asked.hold and (code == QUEUED or code == REFUSED)
+  local is_blocked_in_pod = request.uid ~= '' and not request.hold and (code == QUEUED or code == REFUSED)
   -- The class Reply in flows/acquisition/requests.py describes these fields.
-  return records.append(records.append({code, next_change}, asked.remarks or {}), {
-    own_hold = is_blocked_in_pod and holds.of_pod(object, asked),
-    held_by = asked.uid ~= '' and code == QUEUED and few_holders(object),
+  return records.append(records.append({code, next_change}, request.remarks or {}), {
+    own_hold = is_blocked_in_pod and holds.of_pod(object, request),
+    held_by = request.uid ~= '' and code == QUEUED and few_holders(object),
     object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
-    permits = object.permits, now_ms = text(NOW), retry_after_ms = code == REFUSED and retry_after(asked),
-    cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
+    permits = object.permits, now_ms = text(NOW), retry_after_ms = code == REFUSED and retry_after(request),
+    cap = object.cap, share = object.cap and shares.of(object, namespace_of(request.holder)),
     paused_slots = object.slots and object.slots.lines, inherits_pause = object.pause ~= object.own_pause and 1,
-    winner = winner, pause = object.pause and object.pause.stored, must_ask = not asked.is_plain and 1,
+    winner = winner, pause = object.pause and object.pause.stored, must_ask = not request.is_plain and 1,
   })
 end, acquire_shortcut)

@@ -1,5 +1,5 @@
-#!lua name=konductor_4ecfa09b9c
-local LIBRARY = 'konductor_4ecfa09b9c'
+#!lua name=konductor_606e318c82
+local LIBRARY = 'konductor_606e318c82'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1896,11 +1896,11 @@ local slots = lib[81]
 local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
-local function ttl_for(ask, object)
-  return object.window or ask.ttl < 0 and object.ttl or ask.ttl
+local function ttl_for(request, object)
+  return object.window or request.ttl < 0 and object.ttl or request.ttl
 end
-local function moment_for(ask, object)
-  return moment_after(ttl_for(ask, object))
+local function moment_for(request, object)
+  return moment_after(ttl_for(request, object))
 end
 local function note_span(object, moment)
   if object.parent then
@@ -1950,20 +1950,20 @@ local function add_lease(object, holder, moment)
   expect_end(object, moment)
   return true
 end
-local function owner_fields(ask, claimed)
+local function owner_fields(request, claimed)
   local fields = claimed and {'claim', '1'} or {}
-  local pod, uid = pod_fields(ask.holder)
-  if ask.pod ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = pod, ask.pod
+  local pod, uid = pod_fields(request.holder)
+  if request.pod ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = pod, request.pod
   end
-  if ask.uid ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = uid, ask.uid
+  if request.uid ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = uid, request.uid
   end
-  if ask.node ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'node', ask.node
+  if request.node ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'node', request.node
   end
-  if ask.client ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+  if request.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', request.client
   end
   return fields
 end
@@ -1976,30 +1976,30 @@ local function count_transition(object, holder)
     end
   end
 end
-local function grant_fields(ask)
+local function grant_fields(request)
   local fields = {}
-  if ask.pod ~= '' and ask.pod ~= ask.holder then
-    fields[#fields + 1], fields[#fields + 2] = 'pod', ask.pod
+  if request.pod ~= '' and request.pod ~= request.holder then
+    fields[#fields + 1], fields[#fields + 2] = 'pod', request.pod
   end
-  if ask.since then
-    fields[#fields + 1], fields[#fields + 2] = 'waited', text(math.max(0, NOW - ask.since))
+  if request.since then
+    fields[#fields + 1], fields[#fields + 2] = 'waited', text(math.max(0, NOW - request.since))
   end
   return fields
 end
-local function describe_lease(object, ask, permits, moment, claimed)
+local function describe_lease(object, request, permits, moment, claimed)
   object.token = math.max(object.token + 1, NOW_US)
   object.grants = object.grants + 1
   if string.sub(object.id, 1, 6) == 'lease/' then
-    count_transition(object, ask.holder)
+    count_transition(object, request.holder)
   end
-  local holder, token, count = entry_of(object, ask), text(object.token), text(permits)
+  local holder, token, count = entry_of(object, request), text(object.token), text(permits)
   local ends = end_of(moment)
   if permits ~= 1 then
     set_permits(object, holder, permits, 1)
   end
   local twin = lease_key(object, holder)
-  call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(ask, object)),
-    'request', ask.id, unpack(owner_fields(ask, claimed)))
+  call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(request, object)),
+    'request', request.id, unpack(owner_fields(request, claimed)))
   local named = object.slots and slots.take(object, permits, holder)
   if named then
     call('HSET', twin, 'slots', named)
@@ -2009,12 +2009,12 @@ local function describe_lease(object, ask, permits, moment, claimed)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
-  record(object, 'granted', ask.holder, token, count, ends, '', named, grant_fields(ask))
+  record(object, 'granted', request.holder, token, count, ends, '', named, grant_fields(request))
   return token
 end
-local function grant(object, ask, permits, moment, claimed)
-  add_lease(object, entry_of(object, ask), moment)
-  return describe_lease(object, ask, permits, moment, claimed)
+local function grant(object, request, permits, moment, claimed)
+  add_lease(object, entry_of(object, request), moment)
+  return describe_lease(object, request, permits, moment, claimed)
 end
 lib[101] = add_lease
 lib[102] = describe_lease
@@ -2438,12 +2438,15 @@ function hold_pods.update(hold)
   end
   write(hold, pods)
 end
-function hold_pods.put(hold, ask, state)
+function hold_pods.put(hold, request, state)
   local before, pods, at = hold.pods, read(hold), 1
-  while pods[at] and pods[at].uid ~= ask.uid do
+  while pods[at] and pods[at].uid ~= request.uid do
     at = at + 1
   end
-  pods[at] = {uid = ask.uid, name = string.match(ask.pod, '^%S*'), state = state, index = ask.index, step = ask.step}
+  pods[at] = {
+    uid = request.uid, name = string.match(request.pod, '^%S*'), state = state, index = request.index,
+    step = request.step,
+  }
   write(hold, pods)
   return hold.pods ~= before
 end
@@ -2457,16 +2460,16 @@ function hold_pods.strike(hold, uid)
   end
   return hold.pods ~= before and not hold.unlisted
 end
-function hold_pods.predecessor(hold, ask)
+function hold_pods.predecessor(hold, request)
   local names = {}
-  for _, pod in ipairs(ask.step ~= '' and read(hold) or {}) do
-    if pod.state == 'joined' and pod.uid == ask.uid then
+  for _, pod in ipairs(request.step ~= '' and read(hold) or {}) do
+    if pod.state == 'joined' and pod.uid == request.uid then
       return nil
-    elseif pod.state == 'joined' and pod.step == ask.step and pod.index == ask.index then
+    elseif pod.state == 'joined' and pod.step == request.step and pod.index == request.index then
       names[#names + 1] = pod.name
     end
   end
-  return #names >= ask.parallelism and names[1] or nil
+  return #names >= request.parallelism and names[1] or nil
 end
 function hold_pods.is_replaced(hold, uid)
   for _, pod in ipairs(read(hold)) do
@@ -2745,69 +2748,69 @@ function holds.wait_again(hold, anew)
   hold.state, hold.outcome, hold.object.changed = 'waiting', nil, true
   hold_records.tend(hold, nil)
 end
-local function is_out_of_turn(hold, ask)
-  if not hold.overtakenby or (hold.run and hold.run ~= ask.run) then
+local function is_out_of_turn(hold, request)
+  if not hold.overtakenby or (hold.run and hold.run ~= request.run) then
     return false
   end
-  local place = ask.step ~= '' and hold_pods.place_of(hold, ask.step)
+  local place = request.step ~= '' and hold_pods.place_of(hold, request.step)
   if place == 1 then
     return false
   end
   return hold.run or place -- without a run, a new name may be the next run's first step
 end
-local function obstacle(hold, ask)
-  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= ask.hold
+local function obstacle(hold, request)
+  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= request.hold
   if needs_rerun and hold.state == 'superseded' then
     return 'superseded'
-  elseif is_out_of_turn(hold, ask) then
+  elseif is_out_of_turn(hold, request) then
     return 'lost', {overtaken_by = hold.overtakenby}
   elseif needs_rerun then
     return 'lost'
   end
-  local predecessor = hold_pods.predecessor(hold, ask)
+  local predecessor = hold_pods.predecessor(hold, request)
   local is_draining = hold.state == 'waiting' and not hold.ended and hold.lease and hold.lease.token == hold.token
   if predecessor or is_draining then
     hold.asked = text(NOW)
-    hold.object.changed = hold_pods.put(hold, ask, 'replacing') or hold.object.changed
+    hold.object.changed = hold_pods.put(hold, request, 'replacing') or hold.object.changed
     hold_records.save(hold)
     return 'probing', {predecessor = predecessor}
   end
   return nil
 end
-function holds.objection(ask)
-  for _, item in ipairs(ask.items) do
+function holds.objection(request)
+  for _, item in ipairs(request.items) do
     if not item.object.window then
-      item.hold = hold_records.load(item.object, ask.holder)
-      local code, remarks = obstacle(item.hold, ask)
+      item.hold = hold_records.load(item.object, request.holder)
+      local code, remarks = obstacle(item.hold, request)
       if code then
-        ask.remarks = remarks
+        request.remarks = remarks
         return code, item.object, code == 'probing' and PROBE_WINDOW or nil
       end
     end
   end
   return nil
 end
-function holds.lacking(ask)
+function holds.lacking(request)
   local items = {}
-  for _, item in ipairs(ask.items) do
+  for _, item in ipairs(request.items) do
     if not item.hold or item.hold.state ~= 'active' then
       items[#items + 1] = item
     end
   end
-  return #items > 0 and items or ask.items
+  return #items > 0 and items or request.items
 end
-function holds.queue(hold, ask)
+function holds.queue(hold, request)
   if hold.state ~= 'active' and not hold.lease then
     if hold.state ~= 'waiting' then
       holds.wait_again(hold, false)
     end
     if not hold.ended then
-      hold.run = ask.run
+      hold.run = request.run
     end
     hold_records.save(hold)
   end
 end
-function holds.join(hold, ask)
+function holds.join(hold, request)
   local lease = hold.lease
   if hold.overtakenby or hold_records.is_complete(hold) then -- this is the first step of a run
     hold.since, hold.steps = nil, nil
@@ -2821,17 +2824,17 @@ function holds.join(hold, ask)
     lease.hold = true
     membership.settle(lease)
   end
-  hold.run = ask.run
-  hold_pods.add_step(hold, ask.job, ask.step)
-  hold_pods.put(hold, ask, 'joined')
+  hold.run = request.run
+  hold_pods.add_step(hold, request.job, request.step)
+  hold_pods.put(hold, request, 'joined')
   hold_records.activate(hold)
   hold_records.tend(hold, math.max(NOW, (hold.seen or 0) + 1))
   hold_records.save(hold)
 end
-function holds.of_pod(object, ask)
+function holds.of_pod(object, request)
   for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
     local lease = membership.read(object, holder)
-    if lease and lease.hold and membership.has_client(lease, member_name(ask.pod, ask.uid, ask.node)) then
+    if lease and lease.hold and membership.has_client(lease, member_name(request.pod, request.uid, request.node)) then
       return holder
     end
   end
@@ -2912,9 +2915,9 @@ do
     end
     return object.newest
   end
-  function newest.put(object, ask, stops)
-    object.newest = {time = ask.time, work = ask.work, stops = stops, holder = ask.holder}
-    set(object, 'latest', text(ask.time) .. ' ' .. ask.work .. ' ' .. stops .. ' ' .. ask.holder)
+  function newest.put(object, request, stops)
+    object.newest = {time = request.time, work = request.work, stops = stops, holder = request.holder}
+    set(object, 'latest', text(request.time) .. ' ' .. request.work .. ' ' .. stops .. ' ' .. request.holder)
     object.changed = true
   end
   function newest.is_before(time, other)
@@ -3495,37 +3498,38 @@ local function leave_queues(request)
     key_lists.unwant(object, request.id)
   end
 end
-local function take_place(ask, object, rival)
+local function take_place(request, object, rival)
   local old = read_request(rival)
   leave_queues(old)
   wake_followers(rival)
   call('UNLINK', request_key(rival), wake_key(rival))
-  ask.seq, ask.since, ask.aged = old.seq, old.since, old.aged
-  record(object, 'replaced', ask.holder, '', '', '')
+  request.seq, request.since, request.aged = old.seq, old.since, old.aged
+  record(object, 'replaced', request.holder, '', '', '')
 end
-local function asks_the_same(ask, request)
+local function asks_the_same(request, other)
   local permits = {}
-  for _, item in ipairs(request.items) do
+  for _, item in ipairs(other.items) do
     permits[item.id] = item.permits
   end
-  for _, item in ipairs(ask.items) do
+  for _, item in ipairs(request.items) do
     if permits[item.id] ~= item.permits then
       return false
     end
   end
-  return #ask.items == #request.items
+  return #request.items == #other.items
 end
-local function drop_outdated(ask)
-  local known = ask.is_known and read_request(ask.id)
-  if known and not asks_the_same(ask, known) then
-    take_place(ask, ask.items[1].object, ask.id)
+local function drop_outdated(request)
+  local known = request.is_known and read_request(request.id)
+  if known and not asks_the_same(request, known) then
+    take_place(request, request.items[1].object, request.id)
   end
 end
-local function leader_of(ask)
-  for _, item in ipairs(ask.items) do
-    local id = string.sub(item.id, 1, 5) ~= 'once/' and call('HGET', item.object.waiting, entry_of(item.object, ask))
-    local leader = id and id ~= ask.id and id ~= 'pod/' .. ask.uid and read_request(id)
-    if leader and asks_the_same(ask, leader) then
+local function leader_of(request)
+  for _, item in ipairs(request.items) do
+    local id = string.sub(item.id, 1, 5) ~= 'once/'
+      and call('HGET', item.object.waiting, entry_of(item.object, request))
+    local leader = id and id ~= request.id and id ~= 'pod/' .. request.uid and read_request(id)
+    if leader and asks_the_same(request, leader) then
       return leader, item.object
     end
   end
@@ -3543,31 +3547,31 @@ local function pass_place(id)
   end
   wake_followers(id)
 end
-local function use_reservation(ask)
-  local parked = 'pod/' .. ask.uid
-  for _, item in ipairs(ask.uid ~= '' and not is_parked(ask.id) and ask.items or {}) do
+local function use_reservation(request)
+  local parked = 'pod/' .. request.uid
+  for _, item in ipairs(request.uid ~= '' and not is_parked(request.id) and request.items or {}) do
     local object = item.object
-    local entry = object.window and entry_of(object, {holder = ask.holder, id = parked})
+    local entry = object.window and entry_of(object, {holder = request.holder, id = parked})
     if entry and call('HGET', lease_key(object, entry), 'claim') then
-      ask.reserved = parked
+      request.reserved = parked
     elseif entry and call('HGET', object.waiting, entry) == parked and read_request(parked) then
-      take_place(ask, object, parked)
+      take_place(request, object, parked)
     end
   end
 end
-local function challenge(ask, object, rival)
-  if rival == 'pod/' .. ask.uid then
-    take_place(ask, object, rival)
+local function challenge(request, object, rival)
+  if rival == 'pod/' .. request.uid then
+    take_place(request, object, rival)
     return nil, -1
   elseif is_parked(rival) then
     return 'probing', PROBE_WINDOW
   end
   local p = call('HMGET', request_key(rival), 'probe', 'probed', 'answered')
-  if p[3] == ask.id then
+  if p[3] == request.id then
     return 'duplicate', -1
   end
-  if p[1] ~= ask.id then
-    call('HSET', request_key(rival), 'probe', ask.id, 'probed', text(NOW))
+  if p[1] ~= request.id then
+    call('HSET', request_key(rival), 'probe', request.id, 'probed', text(NOW))
     wake(rival, 'probe')
     return 'probing', PROBE_WINDOW
   end
@@ -3575,42 +3579,44 @@ local function challenge(ask, object, rival)
   if left > 0 then
     return 'probing', left
   end
-  take_place(ask, object, rival)
+  take_place(request, object, rival)
   return nil, -1
 end
-local function conflict_fields(ask)
+local function conflict_fields(request)
   return records.append({}, {
-    time = text(ask.time), work = ask.work, competitor = ask.competitor, hold = ask.competitor and ask.hold and '1',
+    time = text(request.time), work = request.work, competitor = request.competitor,
+    hold = request.competitor and request.hold and '1',
   })
 end
-local function optional_fields(ask)
-  local fields = ask.time and conflict_fields(ask) or {}
-  if ask.client ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+local function optional_fields(request)
+  local fields = request.time and conflict_fields(request) or {}
+  if request.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', request.client
   end
   return fields
 end
-local function keep_request(ask)
-  local key = request_key(ask.id)
-  local known = read_request(ask.id)
+local function keep_request(request)
+  local key = request_key(request.id)
+  local known = read_request(request.id)
   if not known then
     local bypass = math.huge
     local names = {}
-    for i, item in ipairs(ask.items) do
+    for i, item in ipairs(request.items) do
       bypass = math.min(bypass, item.object.epoch and terms_of(item.object).bypass or MAX_BYPASS)
       names[i] = item.id .. '=' .. text(item.permits)
     end
-    if not ask.seq then
-      ask.seq, ask.since, ask.aged = call('INCR', sequence_key()), NOW, NOW + bypass
-      if ask.seq == 1 then
+    if not request.seq then
+      request.seq, request.since, request.aged = call('INCR', sequence_key()), NOW, NOW + bypass
+      if request.seq == 1 then
         call('PEXPIRE', sequence_key(), WAITER_TTL)
       end
     end
-    local pod, uid = pod_fields(ask.holder)
-    call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
-      'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
-      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, 'format', '4', unpack(optional_fields(ask)))
-    known = ask
+    local pod, uid = pod_fields(request.holder)
+    call('HSET', key, 'holder', request.holder, 'items', table.concat(names, ' '), 'priority', text(request.priority),
+      'seq', text(request.seq), 'since', text(request.since), 'aged', text(request.aged), 'ttl', text(request.ttl),
+      'pod', '', 'uid', '', pod, request.pod, uid, request.uid, 'node', request.node, 'format', '4',
+      unpack(optional_fields(request)))
+    known = request
   else
     local probe = call('HGET', key, 'probe')
     if probe then
@@ -3618,25 +3624,25 @@ local function keep_request(ask)
       call('HDEL', key, 'probe', 'probed')
     end
   end
-  local ttl = is_parked(ask.id) and PARKED_TTL or WAITER_TTL
+  local ttl = is_parked(request.id) and PARKED_TTL or WAITER_TTL
   call('PEXPIRE', key, ttl)
   call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
   return known
 end
-local function follow(ask, leader, object)
+local function follow(request, leader, object)
   local key = request_key(leader.id)
   if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
-    take_place(ask, object, leader.id)
+    take_place(request, object, leader.id)
     return nil
-  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. ask.id) then
+  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. request.id) then
     return 'probing' -- it asks again until its holder has the lease
   end
-  ask.seq, ask.since, ask.aged = leader.seq, leader.since, leader.aged
-  keep_request(ask)
-  if call('HSET', key, 'followed', '1', MEMBER .. ask.id, ask.member) > 0 then
-    record(object, 'joined', ask.holder, '', '', ask.pod)
+  request.seq, request.since, request.aged = leader.seq, leader.since, leader.aged
+  keep_request(request)
+  if call('HSET', key, 'followed', '1', MEMBER .. request.id, request.member) > 0 then
+    record(object, 'joined', request.holder, '', '', request.pod)
   end
-  return is_parked(ask.id) and 'probing' or 'queued'
+  return is_parked(request.id) and 'probing' or 'queued'
 end
 local function await_creation(object)
   for _, key in ipairs({object.queue, object.ageing, object.waiting}) do
@@ -3644,27 +3650,27 @@ local function await_creation(object)
   end
   note_awaited(object)
 end
-local function places_of(ask, request)
-  if ask.missing or #ask.items == 1 then
-    return ask.missing or ask.items
-  elseif is_placed(request) then
+local function places_of(request, stored)
+  if request.missing or #request.items == 1 then
+    return request.missing or request.items
+  elseif is_placed(stored) then
     return {}
   end
-  local places = places_for(request)
-  return #places > 0 and places or {ask.items[1]}
+  local places = places_for(stored)
+  return #places > 0 and places or {request.items[1]}
 end
-local function join_queues(ask, request)
-  for _, item in ipairs(places_of(ask, request)) do
+local function join_queues(request, stored)
+  for _, item in ipairs(places_of(request, stored)) do
     local object = item.object
-    if item.is_new or not call('ZSCORE', object.queue, entry_of(object, ask)) then
-      enter_queue(object, request, item.permits)
+    if item.is_new or not call('ZSCORE', object.queue, entry_of(object, request)) then
+      enter_queue(object, stored, item.permits)
     end
     if not object.epoch then
       await_creation(object)
     end
   end
-  for _, item in ipairs(#ask.items > 1 and ask.items or {}) do
-    key_lists.want(item.object, ask.id)
+  for _, item in ipairs(#request.items > 1 and request.items or {}) do
+    key_lists.want(item.object, request.id)
   end
 end
 lib[144] = await_creation
@@ -3736,14 +3742,14 @@ local memory_key, recall = lib[40], lib[42]
 local POD_MEMORY = 86400000
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
 local ages = {}
-function ages.contested(ask)
+function ages.contested(request)
   local items = {}
-  for _, item in ipairs(ask.items) do
+  for _, item in ipairs(request.items) do
     items[#items + 1] = item.object.conflict and item.object.epoch and item or nil
   end
   return items
 end
-local function time_of_request(ask, items, since)
+local function time_of_request(request, items, since)
   local time = since or NOW
   for _, item in ipairs(since and {} or items) do
     time = math.max(time, newest.of(item.object).time + 1)
@@ -3751,9 +3757,9 @@ local function time_of_request(ask, items, since)
   if legacy.is_from_kubernetes(time) then
     time = time + 1
   end
-  if ask.work ~= '' then
-    time = tonumber(recall(items[1].object, 'asked/' .. ask.work) or '') or time
-    call('SET', memory_key(items[1].object, 'asked/' .. ask.work), text(time), 'PX', POD_MEMORY)
+  if request.work ~= '' then
+    time = tonumber(recall(items[1].object, 'asked/' .. request.work) or '') or time
+    call('SET', memory_key(items[1].object, 'asked/' .. request.work), text(time), 'PX', POD_MEMORY)
   end
   return time
 end
@@ -3766,53 +3772,54 @@ local function dated(items, name)
   end
   return nil
 end
-local function continues(hold, ask)
+local function continues(hold, request)
   if hold.lease or hold.seen or call('HGET', hold.object.waiting, hold.holder) then
     return true
   end
-  return ask.run and ask.run == (hold.run or ask.run) and UNFINISHED_RUN[hold.outcome or 'Failed']
+  return request.run and request.run == (hold.run or request.run) and UNFINISHED_RUN[hold.outcome or 'Failed']
 end
-local function time_of_hold(ask, items)
+local function time_of_hold(request, items)
   local continued = {}
   for _, item in ipairs(items) do
-    continued[#continued + 1] = item.hold and continues(item.hold, ask) and item or nil
+    continued[#continued + 1] = item.hold and continues(item.hold, request) and item or nil
   end
-  local time = (dated(continued, ask.work) or ask).time
+  local time = (dated(continued, request.work) or request).time
   for _, item in ipairs(items) do
     local latest = newest.of(item.object)
-    if latest.holder == ask.holder then -- 0.2.0 may have dated it by another of its Jobs
+    if latest.holder == request.holder then -- 0.2.0 may have dated it by another of its Jobs
       time = math.max(time, latest.time)
     end
   end
   return time
 end
-function ages.identify(ask)
-  local items = ages.contested(ask)
-  if #items == 0 or ask.competitor then
+function ages.identify(request)
+  local items = ages.contested(request)
+  if #items == 0 or request.competitor then
     return
   end
-  local known, own = ask.is_known and read_request(ask.id), ask.work ~= '' and dated(items, ask.work)
-  ask.own_work, ask.competitor = ask.work, ask.work
-  ask.time = own and own.time or ask.time or known and known.time or time_of_request(ask, items, known and known.since)
-  ask.work = own and own.hold or ask.work
-  if ask.hold then
-    ask.work = string.gsub(ask.holder, '%s', '+')
-    ask.competitor, ask.time = ask.work, time_of_hold(ask, items)
+  local known, own = request.is_known and read_request(request.id), request.work ~= '' and dated(items, request.work)
+  request.own_work, request.competitor = request.work, request.work
+  request.time = own and own.time or request.time or known and known.time
+    or time_of_request(request, items, known and known.since)
+  request.work = own and own.hold or request.work
+  if request.hold then
+    request.work = string.gsub(request.holder, '%s', '+')
+    request.competitor, request.time = request.work, time_of_hold(request, items)
   end
-  for _, item in ipairs(ask.competitor ~= '' and items or {}) do
-    local stored = competitors.get(item.object, ask.competitor)
-    if not stored or stored.time ~= ask.time then
-      competitors.put(item.object, {name = ask.competitor, time = ask.time})
+  for _, item in ipairs(request.competitor ~= '' and items or {}) do
+    local stored = competitors.get(item.object, request.competitor)
+    if not stored or stored.time ~= request.time then
+      competitors.put(item.object, {name = request.competitor, time = request.time})
     end
   end
-  local first = not ask.hold and (leader_of(ask) or known and known.competitor and known)
+  local first = not request.hold and (leader_of(request) or known and known.competitor and known)
   if first then
-    ask.time, ask.work = first.time or first.since, first.work
+    request.time, request.work = first.time or first.since, first.work
   end
 end
-function ages.note_member(ask)
-  for _, item in ipairs(ask.own_work ~= '' and ages.contested(ask) or {}) do
-    competitors.put(item.object, {name = ask.own_work, time = ask.time, hold = ask.work})
+function ages.note_member(request)
+  for _, item in ipairs(request.own_work ~= '' and ages.contested(request) or {}) do
+    competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
 lib[156] = ages
@@ -3846,9 +3853,9 @@ local function winner_over(object, request)
   end
   return newest.supersedes(object, request.time) and latest.holder or nil
 end
-local function earlier_winner(object, ask)
-  local competitor = competitors.get(object, ask.competitor or '')
-  if competitor and (ask.final or ask.hold or not recall(object, 'told/' .. ask.uid)) then
+local function earlier_winner(object, request)
+  local competitor = competitors.get(object, request.competitor or '')
+  if competitor and (request.final or request.hold or not recall(object, 'told/' .. request.uid)) then
     return competitor.winner
   end
   return nil
@@ -3866,31 +3873,31 @@ local function record_loss(object, request, winner)
   end
   record(object, 'superseded', request.holder, '', '', winner)
 end
-function conflicts.judge(ask)
-  ages.identify(ask)
-  local lost_at = (ask.is_known or ask.competitor) and call('HGET', request_key(ask.id), 'lostat')
-  for _, item in ipairs(ask.items) do
+function conflicts.judge(request)
+  ages.identify(request)
+  local lost_at = (request.is_known or request.competitor) and call('HGET', request_key(request.id), 'lostat')
+  for _, item in ipairs(request.items) do
     if item.id == lost_at then
       return item.object
     end
   end
-  for _, item in ipairs(ages.contested(ask)) do
-    if winner_over(item.object, ask) or earlier_winner(item.object, ask) then
+  for _, item in ipairs(ages.contested(request)) do
+    if winner_over(item.object, request) or earlier_winner(item.object, request) then
       return item.object
     end
   end
   return nil
 end
-function conflicts.lose(ask, object)
-  ages.identify(ask)
-  local winner = call('HGET', request_key(ask.id), 'winner')
+function conflicts.lose(request, object)
+  ages.identify(request)
+  local winner = call('HGET', request_key(request.id), 'winner')
   if not winner then
-    winner = winner_over(object, ask) or earlier_winner(object, ask) or newest.of(object).holder
-    leave_queues(ask)
-    record_loss(object, ask, winner)
+    winner = winner_over(object, request) or earlier_winner(object, request) or newest.of(object).holder
+    leave_queues(request)
+    record_loss(object, request, winner)
   end
-  if ask.uid ~= '' and not ask.final then
-    call('SET', memory_key(object, 'told/' .. ask.uid), '1', 'PX', WEEK)
+  if request.uid ~= '' and not request.final then
+    call('SET', memory_key(object, 'told/' .. request.uid), '1', 'PX', WEEK)
   end
   return winner
 end
@@ -3955,20 +3962,20 @@ function conflicts.note_grant(object, request)
     object.needs_review = true
   end
 end
-function conflicts.enter(ask)
-  for _, item in ipairs(ages.contested(ask)) do
+function conflicts.enter(request)
+  for _, item in ipairs(ages.contested(request)) do
     local object = item.object
     local before, lease = newest.of(object), holding_lease(object)
-    if object.conflict ~= 'Skip' and ask.time > before.time then
-      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, ask.time)
-      newest.put(object, ask, outdates and legacy.deferred_stop(lease.token) or before.stops)
+    if object.conflict ~= 'Skip' and request.time > before.time then
+      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, request.time)
+      newest.put(object, request, outdates and legacy.deferred_stop(lease.token) or before.stops)
       object.needs_review = true
     end
-    if ask.is_known and call('HGET', request_key(ask.id), 'holder') then
-      call('HSET', request_key(ask.id), unpack(conflict_fields(ask)))
+    if request.is_known and call('HGET', request_key(request.id), 'holder') then
+      call('HSET', request_key(request.id), unpack(conflict_fields(request)))
     end
-    conflicts.review(object, ask.time > 0)
-    call('ZADD', entrants_key(object), text(NOW), ask.id)
+    conflicts.review(object, request.time > 0)
+    call('ZADD', entrants_key(object), text(NOW), request.id)
     call('PEXPIRE', entrants_key(object), WEEK)
   end
 end
@@ -5000,8 +5007,8 @@ local alive_key, is_parked, request_key = lib[5], lib[14], lib[20]
 local newest = lib[115]
 local end_lease, entry_of, fits, is_too_large = lib[87], lib[88], lib[90], lib[93]
 local confirm = lib[116]
-local function first_item(ask, test)
-  for _, item in ipairs(ask.items) do
+local function first_item(request, test)
+  for _, item in ipairs(request.items) do
     if test(item) then
       return item.object
     end
@@ -5011,9 +5018,9 @@ end
 local function is_fixed(object)
   return string.sub(object.id, 1, 6) == 'mutex/' or string.sub(object.id, 1, 8) == 'rwmutex/'
 end
-local function lease_of(ask, item)
+local function lease_of(request, item)
   local object = item.object
-  local holder = entry_of(object, ask)
+  local holder = entry_of(object, request)
   local ends = call('ZSCORE', object.leases, holder)
   if not ends then
     return nil
@@ -5025,120 +5032,120 @@ local function lease_of(ask, item)
   end_lease(object, holder, ends)
   return nil
 end
-local function is_of_predecessor(ask, lease)
-  return lease and lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
+local function is_of_predecessor(request, lease)
+  return lease and lease.uid and request.uid ~= '' and lease.uid ~= request.uid and lease.pod == request.pod
     and call('PTTL', alive_key(lease.uid)) > 0
 end
-local function is_successor(ask, lease)
+local function is_successor(request, lease)
   if not lease.only_client then
     return false
   end
-  return lease.uid and ask.uid ~= '' and lease.uid ~= ask.uid and lease.pod == ask.pod
-    or lease.claimed and (lease.request == ask.id or is_parked(lease.request))
-    or ask.ended and not lease.adopted
-    and string.find('\n' .. ask.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
+  return lease.uid and request.uid ~= '' and lease.uid ~= request.uid and lease.pod == request.pod
+    or lease.claimed and (lease.request == request.id or is_parked(lease.request))
+    or request.ended and not lease.adopted
+    and string.find('\n' .. request.ended .. '\n', '\n' .. lease.only_client .. '\n', 1, true)
 end
-local function predecessors_of(ask)
-  local client, names = client_of(ask.member), {}
-  if ask.ended or client == ask.member then
+local function predecessors_of(request)
+  local client, names = client_of(request.member), {}
+  if request.ended or client == request.member then
     return nil
   end
-  for _, item in ipairs(ask.items) do
+  for _, item in ipairs(request.items) do
     local lease = item.lease
-    if lease.only_client and lease.only_client ~= client and not lease.claimed and not is_successor(ask, lease) then
+    if lease.only_client and lease.only_client ~= client and not lease.claimed and not is_successor(request, lease) then
       names[#names + 1] = lease.only_client
     end
   end
   return names[1] and table.concat(names, '\n')
 end
-local function may_shrink(ask, lease)
-  return is_successor(ask, lease) or lease.only_client == client_of(ask.member) and not ask.block
+local function may_shrink(request, lease)
+  return is_successor(request, lease) or lease.only_client == client_of(request.member) and not request.block
 end
-local function growth(ask, item)
+local function growth(request, item)
   local more = item.permits - item.lease.permits
-  local is_covered = more < 0 and not may_shrink(ask, item.lease) and (ask.hold or not is_fixed(item.object))
+  local is_covered = more < 0 and not may_shrink(request, item.lease) and (request.hold or not is_fixed(item.object))
   return is_covered and 0 or more
 end
-local function objection(ask, item)
-  local object, more = item.object, growth(ask, item)
+local function objection(request, item)
+  local object, more = item.object, growth(request, item)
   if newest.stops(object, item.lease.token) then
     return 'superseded'
-  elseif membership.is_crowded(item.lease, ask.member) then
+  elseif membership.is_crowded(item.lease, request.member) then
     return 'crowded'
   elseif more ~= 0 and (is_fixed(object) or object.slots or item.lease.slots) then -- a slot's tokens must grow
     return 'fixed'
-  elseif more > 0 and is_uninvited(ask.holder) then
+  elseif more > 0 and is_uninvited(request.holder) then
     return 'uninvited'
   elseif more > 0 and is_too_large(object, item.permits) then
     return 'impossible'
-  elseif more > 0 and (has_contender(object, ask.holder) or not fits(object, ask.holder, more)) then
+  elseif more > 0 and (has_contender(object, request.holder) or not fits(object, request.holder, more)) then
     return 'refused'
   end
   return nil
 end
-local function take_over(ask, lease, moment)
+local function take_over(request, lease, moment)
   set_expiry(lease.object, lease.holder, moment)
   if lease.listed then
     acquires.clear(lease)
     call('HDEL', lease.key, 'listed')
   end
-  if ask.uid ~= '' or lease.only_member ~= ask.member then -- the lease must not end with an earlier pod
-    local pod, uid = pod_fields(ask.holder)
+  if request.uid ~= '' or lease.only_member ~= request.member then -- the lease must not end with an earlier pod
+    local pod, uid = pod_fields(request.holder)
     call('HDEL', lease.key, 'pod', 'uid', 'guestpod', 'guestuid', 'node')
-    for field, value in pairs({[pod] = ask.pod, [uid] = ask.uid, node = ask.node}) do
+    for field, value in pairs({[pod] = request.pod, [uid] = request.uid, node = request.node}) do
       if value ~= '' then
         call('HSET', lease.key, field, value)
       end
     end
   end
-  if ask.client ~= (lease.client or '') then
-    call('HSET', lease.key, 'client', ask.client)
+  if request.client ~= (lease.client or '') then
+    call('HSET', lease.key, 'client', request.client)
   end
-  if lease.request ~= ask.id then
+  if lease.request ~= request.id then
     call('HSET', lease.key, 'request', '') -- two requests rely on the lease now, so cancelling one must not end it
   end
 end
-local function keep_one(ask, item)
-  local object, lease, more = item.object, item.lease, growth(ask, item)
+local function keep_one(request, item)
+  local object, lease, more = item.object, item.lease, growth(request, item)
   local waiter = lease.claimed and call('HGET', object.waiting, lease.holder)
-  lease.ttl = ttl_for(ask, object)
+  lease.ttl = ttl_for(request, object)
   if lease.claimed then
     confirm(object, lease.holder, waiter)
   end
-  if waiter and waiter ~= ask.id then
+  if waiter and waiter ~= request.id then
     wake(waiter, 'look') -- its grant may have been among the messages that are gone now
   end
   if more ~= 0 then
     set_permits(object, lease.holder, item.permits, lease.permits)
     membership.set(lease, 'permits', text(item.permits))
-    record(object, 'resized', ask.holder, lease.token, text(item.permits), '')
+    record(object, 'resized', request.holder, lease.token, text(item.permits), '')
   end
-  if lease.only_member == ask.member or is_successor(ask, lease) then
-    take_over(ask, lease, moment_for(ask, object))
-  elseif membership.renew(lease, ask.member, moment_for(ask, object)) then
-    record(object, 'joined', ask.holder, lease.token, '', ask.pod)
+  if lease.only_member == request.member or is_successor(request, lease) then
+    take_over(request, lease, moment_for(request, object))
+  elseif membership.renew(lease, request.member, moment_for(request, object)) then
+    record(object, 'joined', request.holder, lease.token, '', request.pod)
   end
   membership.set(lease, 'ttl', text(lease.ttl))
 end
-local function keep_all(ask)
-  ask.predecessors = predecessors_of(ask)
-  if ask.predecessors then
+local function keep_all(request)
+  request.predecessors = predecessors_of(request)
+  if request.predecessors then
     return 'held'
   end
-  for _, item in ipairs(ask.items) do
-    local code = objection(ask, item)
+  for _, item in ipairs(request.items) do
+    local code = objection(request, item)
     if code then
       return code, item.object
     end
   end
-  for _, item in ipairs(ask.items) do
+  for _, item in ipairs(request.items) do
     item.token = item.lease.token
-    if not is_parked(ask.id) then -- the pod itself continues the lease, once it runs
-      keep_one(ask, item)
+    if not is_parked(request.id) then -- the pod itself continues the lease, once it runs
+      keep_one(request, item)
     end
   end
-  if is_parked(ask.id) and not first_item(ask, function(item) return item.lease.request == ask.id end) then
-    call('UNLINK', request_key(ask.id)) -- it has followed another request
+  if is_parked(request.id) and not first_item(request, function(item) return item.lease.request == request.id end) then
+    call('UNLINK', request_key(request.id)) -- it has followed another request
   end
   return 'granted'
 end
@@ -5184,26 +5191,26 @@ local TEXT_OPTIONS = {
   block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
   work = true,
 }
-local function open_items(asked)
-  for _, item in ipairs(asked.items) do
+local function open_items(request)
+  for _, item in ipairs(request.items) do
     item.object = object_named(item.id, MAKES)
   end
 end
-local function read_pairs(asked)
+local function read_pairs(request)
   for i = 11, #ARGV, 2 do
     local name = ARGV[i - 1]
-    asked.is_plain = asked.is_plain and plain.OPTIONS[name]
+    request.is_plain = request.is_plain and plain.OPTIONS[name]
     if NUMBER_OPTIONS[name] then
-      asked[name] = whole(i, name, 0)
+      request[name] = whole(i, name, 0)
     elseif TEXT_OPTIONS[name] then
-      asked[name] = ARGV[i]
+      request[name] = ARGV[i]
     else
-      asked.items[#asked.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
+      request.items[#request.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
     end
   end
-  check_count(#asked.items)
+  check_count(#request.items)
   local is_named = {}
-  for _, item in ipairs(asked.items) do
+  for _, item in ipairs(request.items) do
     if is_named[item.id] then
       error('KONDUCTOR ' .. item.id .. ' is named twice')
     end
@@ -5211,19 +5218,19 @@ local function read_pairs(asked)
   end
 end
 local function read_arguments()
-  local asked = {
+  local request = {
     id = ARGV[1], holder = ARGV[2], mode = ARGV[3],
     priority = whole(4, 'priority', -1000, 1000), ttl = whole(5, 'ttl', -2),
     pod = ARGV[6], uid = ARGV[7], node = ARGV[8], client = '', work = '', is_plain = true,
     items = {{id = id_of(KEY), permits = whole(9, 'permits', 1)}},
   }
-  read_pairs(asked)
-  asked.member = member_name(asked.pod, asked.uid, asked.node, asked.client)
-  asked.is_cancelled, asked.is_known = unpack(call('HMGET', request_key(asked.id), 'cancelled', 'holder'))
-  if #asked.items == 1 then
-    open_items(asked)
+  read_pairs(request)
+  request.member = member_name(request.pod, request.uid, request.node, request.client)
+  request.is_cancelled, request.is_known = unpack(call('HMGET', request_key(request.id), 'cancelled', 'holder'))
+  if #request.items == 1 then
+    open_items(request)
   else
-    local is_open, refusal = pcall(open_items, asked)
+    local is_open, refusal = pcall(open_items, request)
     if not is_open then
       for i = 1, #OBJECTS do
         if OBJECTS[i].changed then
@@ -5233,42 +5240,42 @@ local function read_arguments()
       error(refusal, 0)
     end
   end
-  use_reservation(asked)
-  return asked
+  use_reservation(request)
+  return request
 end
-local function would_never_end(asked, object)
-  return asked.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
+local function would_never_end(request, object)
+  return request.ttl == -1 and object.ttl == 0 and object.epoch and not object.window
 end
-local function grant_at_once(asked)
-  local permits, object = asked.items[1].permits, asked.items[1].object
+local function grant_at_once(request)
+  local permits, object = request.items[1].permits, request.items[1].object
   if object.waiters > 0 or not plain.is_plain(object.features, AT_ONCE_HANDLES)
-    or not fits(object, asked.holder, permits) or would_never_end(asked, object)
-    or is_parked(asked.id) or asked.is_cancelled or asked.is_known or is_uninvited(asked.holder) then
+    or not fits(object, request.holder, permits) or would_never_end(request, object)
+    or is_parked(request.id) or request.is_cancelled or request.is_known or is_uninvited(request.holder) then
     return nil
   end
-  local moment = moment_for(asked, object)
-  if not add_lease(object, entry_of(object, asked), moment) then
+  local moment = moment_for(request, object)
+  if not add_lease(object, entry_of(object, request), moment) then
     return nil
   end
-  local token = describe_lease(object, asked, permits, moment, false)
+  local token = describe_lease(object, request, permits, moment, false)
   conclude(object)
   announce(object)
   return {'granted', -1, token, object.window and STARTED or until_moment(moment)}
 end
-local function grant_now(asked)
-  for _, item in ipairs(asked.items) do
-    key_lists.unwant(item.object, asked.id)
-    item.token = grant(item.object, asked, item.permits, moment_for(asked, item.object), false)
-    conflicts.note_grant(item.object, asked)
+local function grant_now(request)
+  for _, item in ipairs(request.items) do
+    key_lists.unwant(item.object, request.id)
+    item.token = grant(item.object, request, item.permits, moment_for(request, item.object), false)
+    conflicts.note_grant(item.object, request)
   end
   return 'granted'
 end
-local function awaited_by(asked)
+local function awaited_by(request)
   local found
-  for _, item in ipairs(asked.items) do
+  for _, item in ipairs(request.items) do
     local object = item.object
-    if stands_in(object, asked) then
-      if not fits(object, asked.holder, item.permits) or head_of(object) ~= entry_of(object, asked) then
+    if stands_in(object, request) then
+      if not fits(object, request.holder, item.permits) or head_of(object) ~= entry_of(object, request) then
         return object
       end
       found = object
@@ -5276,101 +5283,101 @@ local function awaited_by(asked)
   end
   return found
 end
-local function wait_in_line(asked)
-  local leader, at = leader_of(asked)
-  local following = leader and follow(asked, leader, at)
+local function wait_in_line(request)
+  local leader, at = leader_of(request)
+  local following = leader and follow(request, leader, at)
   if following then
     return following, at, following == 'probing' and PROBE_WINDOW or nil
   end
-  for _, item in ipairs(asked.missing or asked.items) do
-    local holder = entry_of(item.object, asked)
+  for _, item in ipairs(request.missing or request.items) do
+    local holder = entry_of(item.object, request)
     local rival = call('HGET', item.object.waiting, holder)
     item.is_new = not rival
     if rival and not read_request(rival) then
       leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
-    elseif rival and rival ~= asked.id then
-      local code, next_change = challenge(asked, item.object, rival)
-      if code == 'duplicate' and asked.hold then
+    elseif rival and rival ~= request.id then
+      local code, next_change = challenge(request, item.object, rival)
+      if code == 'duplicate' and request.hold then
         return 'probing', item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
       elseif code then
         return code, item.object, next_change
       end
     end
   end
-  join_queues(asked, keep_request(asked))
+  join_queues(request, keep_request(request))
   serve()
   if CALLER_TOKENS then
     return 'granted'
   end
-  return 'queued', first_item(asked, function(item) return not item.object.epoch end)
-    or #asked.items > 1 and awaited_by(asked) or nil
+  return 'queued', first_item(request, function(item) return not item.object.epoch end)
+    or #request.items > 1 and awaited_by(request) or nil
 end
-local function give_back_rest(asked)
-  for _, item in ipairs(asked.items) do
+local function give_back_rest(request)
+  for _, item in ipairs(request.items) do
     if item.lease then
-      local holder = entry_of(item.object, asked)
+      local holder = entry_of(item.object, request)
       return_lease(item.object, holder)
       forget_waiter(item.object, holder)
-      record(item.object, 'returned', asked.holder, item.lease.token, '', 'a part had ended')
+      record(item.object, 'returned', request.holder, item.lease.token, '', 'a part had ended')
     end
   end
 end
-local function step_aside(asked)
-  asked.missing = {}
-  for _, item in ipairs(asked.items) do
-    local holder = entry_of(item.object, asked)
-    if not item.object.epoch and asked.mode == 'wait' then
-      asked.missing[#asked.missing + 1] = item
-    elseif call('HGET', item.object.waiting, holder) == asked.id then
+local function step_aside(request)
+  request.missing = {}
+  for _, item in ipairs(request.items) do
+    local holder = entry_of(item.object, request)
+    if not item.object.epoch and request.mode == 'wait' then
+      request.missing[#request.missing + 1] = item
+    elseif call('HGET', item.object.waiting, holder) == request.id then
       leave_queue(item.object, holder)
     end
   end
 end
-local function turn_away(asked)
-  for _, item in ipairs(asked.items) do
-    if stands_in(item.object, asked) then
-      leave_queue(item.object, entry_of(item.object, asked))
-      record(item.object, 'abandoned', asked.holder, '', '', '')
+local function turn_away(request)
+  for _, item in ipairs(request.items) do
+    if stands_in(item.object, request) then
+      leave_queue(item.object, entry_of(item.object, request))
+      record(item.object, 'abandoned', request.holder, '', '', '')
     end
-    key_lists.unwant(item.object, asked.id)
+    key_lists.unwant(item.object, request.id)
   end
   return 'uninvited'
 end
-local function continue(asked)
+local function continue(request)
   local held = 0
-  for _, item in ipairs(asked.items) do
-    item.is_overdue = max_hold.check(item.object, asked.holder) <= NOW
-    item.lease = lease_of(asked, item)
+  for _, item in ipairs(request.items) do
+    item.is_overdue = max_hold.check(item.object, request.holder) <= NOW
+    item.lease = lease_of(request, item)
     held = held + (item.lease and 1 or 0)
   end
-  local overdue = first_item(asked, function(item) return item.lease and item.is_overdue end)
-  local taken = overdue or first_item(asked, function(item) return is_of_predecessor(asked, item.lease) end)
+  local overdue = first_item(request, function(item) return item.lease and item.is_overdue end)
+  local taken = overdue or first_item(request, function(item) return is_of_predecessor(request, item.lease) end)
   if taken then
-    asked.remarks = overdue and {overdue = 1}
-    return asked.mode == 'try' and 'refused' or 'probing', taken, PROBE_WINDOW
-  elseif held == #asked.items then
-    return keep_all(asked)
+    request.remarks = overdue and {overdue = 1}
+    return request.mode == 'try' and 'refused' or 'probing', taken, PROBE_WINDOW
+  elseif held == #request.items then
+    return keep_all(request)
   elseif held > 0 then
-    local other = first_item(asked, function(item)
-      return item.lease and item.lease.request ~= asked.id and item.lease.request ~= 'pod/' .. asked.uid
+    local other = first_item(request, function(item)
+      return item.lease and item.lease.request ~= request.id and item.lease.request ~= 'pod/' .. request.uid
     end)
     if other then
-      return asked.hold and 'probing' or 'fixed', other, asked.hold and PROBE_WINDOW
+      return request.hold and 'probing' or 'fixed', other, request.hold and PROBE_WINDOW
     end
-    give_back_rest(asked)
+    give_back_rest(request)
   end
   return nil
 end
-local function decide(asked)
-  if asked.is_cancelled then
+local function decide(request)
+  if request.is_cancelled then
     return 'cancelled'
   end
-  local done = first_item(asked, function(item) return item.object.done end)
+  local done = first_item(request, function(item) return item.object.done end)
   if done then
     lifecycle.dismiss_queue(done, 'look') -- the waiters that its completion had no steps left for
     return 'done', done
   end
-  local endless = first_item(asked, function(item) return would_never_end(asked, item.object) end)
+  local endless = first_item(request, function(item) return would_never_end(request, item.object) end)
   if endless then
     return 'endless', endless
   end
@@ -5378,69 +5385,69 @@ local function decide(asked)
   if CALLER_TOKENS then
     return 'granted'
   end
-  local code, decisive, next_change = continue(asked)
+  local code, decisive, next_change = continue(request)
   if code then
     return code, decisive, next_change
-  elseif is_uninvited(asked.holder) then
-    return turn_away(asked)
+  elseif is_uninvited(request.holder) then
+    return turn_away(request)
   end
-  local absent = first_item(asked, function(item) return not item.object.epoch end)
+  local absent = first_item(request, function(item) return not item.object.epoch end)
   if absent then
-    step_aside(asked)
-    if asked.mode ~= 'wait' then
+    step_aside(request)
+    if request.mode ~= 'wait' then
       return 'absent', absent
     end
   end
-  local small = first_item(asked, function(item) return is_too_large(item.object, item.permits) end)
+  local small = first_item(request, function(item) return is_too_large(item.object, item.permits) end)
   if small then
     return 'impossible', small
   end
-  local contested = conflicts.judge(asked)
+  local contested = conflicts.judge(request)
   if contested then
     return 'superseded', contested
   end
-  local busy = absent or first_item(asked, function(item) return item.object.pause end)
-    or first_item(asked, function(item) return not fits(item.object, asked.holder, item.permits) end)
-    or first_item(asked, function(item) return has_contender(item.object, asked.holder) end)
-  if busy and asked.mode == 'try' then
+  local busy = absent or first_item(request, function(item) return item.object.pause end)
+    or first_item(request, function(item) return not fits(item.object, request.holder, item.permits) end)
+    or first_item(request, function(item) return has_contender(item.object, request.holder) end)
+  if busy and request.mode == 'try' then
     call('HINCRBY', busy.meta, 'refusals', 1)
     return 'refused', busy
   end
-  conflicts.enter(asked)
-  if not busy and not is_parked(asked.id) then
-    return grant_now(asked)
+  conflicts.enter(request)
+  if not busy and not is_parked(request.id) then
+    return grant_now(request)
   end
-  return wait_in_line(asked)
+  return wait_in_line(request)
 end
-local function decide_for_hold(asked)
-  asked.step, asked.job, asked.index = asked.step or '', asked.job or '', asked.index or ''
-  asked.parallelism = asked.parallelism or 1
-  local code, object, next_change = holds.objection(asked)
+local function decide_for_hold(request)
+  request.step, request.job, request.index = request.step or '', request.job or '', request.index or ''
+  request.parallelism = request.parallelism or 1
+  local code, object, next_change = holds.objection(request)
   if code then
     return code, object, next_change
   end
-  ages.identify(asked)
-  local all = asked.items
-  asked.items = holds.lacking(asked)
-  drop_outdated(asked)
-  code, object, next_change = decide(asked)
-  if code == 'granted' and #asked.items < #all then
-    asked.items, CALLER_TOKENS = all, false
-    code, object, next_change = continue(asked)
+  ages.identify(request)
+  local all = request.items
+  request.items = holds.lacking(request)
+  drop_outdated(request)
+  code, object, next_change = decide(request)
+  if code == 'granted' and #request.items < #all then
+    request.items, CALLER_TOKENS = all, false
+    code, object, next_change = continue(request)
   end
-  local joins = code == 'granted' and not is_parked(asked.id)
+  local joins = code == 'granted' and not is_parked(request.id)
   if joins then
-    local refusal, at, again = holds.objection(asked)
+    local refusal, at, again = holds.objection(request)
     if refusal then
       return refusal, at, again
     end
-    ages.note_member(asked)
+    ages.note_member(request)
   end
   for _, item in ipairs(all) do
     if item.hold and joins then
-      holds.join(item.hold, asked)
+      holds.join(item.hold, request)
     elseif item.hold and code == 'queued' then
-      holds.queue(item.hold, asked)
+      holds.queue(item.hold, request)
     end
   end
   return code, object, next_change
@@ -5489,23 +5496,23 @@ local function turn_at(object, holder, permits)
   end
   return math.max(room_at(object, permits + ahead), share_at(object, own, permits + (waiting[own] or 0)))
 end
-local function retry_after(asked)
+local function retry_after(request)
   local moment = NOW
-  for _, item in ipairs(asked.items) do
+  for _, item in ipairs(request.items) do
     local object = item.object
     if object.window and object.permits > 0 then
-      moment = math.max(moment, turn_at(object, asked.holder, item.permits))
+      moment = math.max(moment, turn_at(object, request.holder, item.permits))
     end
     moment = math.max(moment, object.pause and object.pause.ends or 0)
     moment = math.max(moment, slot_pauses.lacking_until(object, item.permits) or 0)
   end
   return moment > NOW and moment < math.huge and until_moment(moment) or nil
 end
-local function granted(asked)
+local function granted(request)
   local reply, more = {'granted', -1}, {}
-  for i, item in ipairs(asked.items) do
+  for i, item in ipairs(request.items) do
     reply[#reply + 1] = CALLER_TOKENS and CALLER_TOKENS[i] or item.token
-    reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(asked, item.object))
+    reply[#reply + 1] = item.object.window and STARTED or until_moment(moment_for(request, item.object))
     if item.object.conflict == 'Replace' then
       more.replaceable = 1
     end
@@ -5513,53 +5520,53 @@ local function granted(asked)
       more.limited = 1
     end
   end
-  if first_item(asked, function(item) return item.object.slots or item.lease and item.lease.slots end) then
+  if first_item(request, function(item) return item.object.slots or item.lease and item.lease.slots end) then
     more.slots = {}
-    for i, item in ipairs(asked.items) do
-      more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, asked)), 'slots') or ''
+    for i, item in ipairs(request.items) do
+      more.slots[i] = call('HGET', lease_key(item.object, entry_of(item.object, request)), 'slots') or ''
     end
   end
   return records.append(reply, more)
 end
 operation('permit_acquire', GROWS, function()
-  local asked = read_arguments()
-  note_pod(PREFIX, asked.uid, asked.installation)
-  local reply = asked.is_plain and grant_at_once(asked)
+  local request = read_arguments()
+  note_pod(PREFIX, request.uid, request.installation)
+  local reply = request.is_plain and grant_at_once(request)
   if reply then
     return reply
   end
-  CALLER = not is_parked(asked.id) and asked.id
-  local code, object, next_change = (asked.hold and decide_for_hold or decide)(asked)
-  object = object or asked.items[1].object
-  local winner = code == 'superseded' and conflicts.lose(asked, object)
-  if code == 'granted' and asked.is_known then
-    wake_followers(asked.id)
+  CALLER = not is_parked(request.id) and request.id
+  local code, object, next_change = (request.hold and decide_for_hold or decide)(request)
+  object = object or request.items[1].object
+  local winner = code == 'superseded' and conflicts.lose(request, object)
+  if code == 'granted' and request.is_known then
+    wake_followers(request.id)
   end
   CALLER_AT = CALLER and code == 'queued' and object
   finish()
   if code == 'granted' then
-    return granted(asked)
+    return granted(request)
   elseif code == 'held' then
-    return {code, -1, 'clients', asked.predecessors} -- the caller asks again with those that have `ended`
+    return {code, -1, 'clients', request.predecessors} -- the caller asks again with those that have `ended`
   end
-  local rank = code == 'queued' and call('ZRANK', object.queue, entry_of(object, asked)) or 0
+  local rank = code == 'queued' and call('ZRANK', object.queue, entry_of(object, request)) or 0
   next_change = next_change or look_again(object, rank)
   if code == 'queued' and CALLER then
     next_change = stand_guard(object, next_change)
-    note_look(asked.id, next_change)
+    note_look(request.id, next_change)
   end
   if code == 'queued' and not object.epoch then
     code = 'absent'
   end
-  local is_blocked_in_pod = asked.uid ~= '' and not asked.hold and (code == 'queued' or code == 'refused')
-  return records.append(records.append({code, next_change}, asked.remarks or {}), {
-    own_hold = is_blocked_in_pod and holds.of_pod(object, asked),
-    held_by = asked.uid ~= '' and code == 'queued' and few_holders(object),
+  local is_blocked_in_pod = request.uid ~= '' and not request.hold and (code == 'queued' or code == 'refused')
+  return records.append(records.append({code, next_change}, request.remarks or {}), {
+    own_hold = is_blocked_in_pod and holds.of_pod(object, request),
+    held_by = request.uid ~= '' and code == 'queued' and few_holders(object),
     object = object.id, position = rank + 1, waiting = call('ZCARD', object.queue), in_use = in_use(object),
-    permits = object.permits, now_ms = text(NOW), retry_after_ms = code == 'refused' and retry_after(asked),
-    cap = object.cap, share = object.cap and shares.of(object, namespace_of(asked.holder)),
+    permits = object.permits, now_ms = text(NOW), retry_after_ms = code == 'refused' and retry_after(request),
+    cap = object.cap, share = object.cap and shares.of(object, namespace_of(request.holder)),
     paused_slots = object.slots and object.slots.lines, inherits_pause = object.pause ~= object.own_pause and 1,
-    winner = winner, pause = object.pause and object.pause.stored, must_ask = not asked.is_plain and 1,
+    winner = winner, pause = object.pause and object.pause.stored, must_ask = not request.is_plain and 1,
   })
 end, acquire_shortcut)
 end

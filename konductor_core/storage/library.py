@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_4ecfa09b9c"
+NAME: Final = "konductor_606e318c82"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -41,9 +41,9 @@ end
 
 -- Returns the holder to which the competitor of a request has lost before, or nil. A pod that lives on, such as a
 -- program that polls, learns that once, and then competes again.
-local function earlier_winner(object, ask)
-  local competitor = competitors.get(object, ask.competitor or '')
-  if competitor and (ask.final or ask.hold or not recall(object, 'told/' .. ask.uid)) then
+local function earlier_winner(object, request)
+  local competitor = competitors.get(object, request.competitor or '')
+  if competitor and (request.final or request.hold or not recall(object, 'told/' .. request.uid)) then
     return competitor.winner
   end
   return nil
@@ -65,16 +65,16 @@ local function record_loss(object, request, winner)
 end
 
 -- Returns a mutex at which the caller's request loses, or nil.
-function conflicts.judge(ask)
-  ages.identify(ask)
-  local lost_at = (ask.is_known or ask.competitor) and call('HGET', request_key(ask.id), 'lostat')
-  for _, item in ipairs(ask.items) do
+function conflicts.judge(request)
+  ages.identify(request)
+  local lost_at = (request.is_known or request.competitor) and call('HGET', request_key(request.id), 'lostat')
+  for _, item in ipairs(request.items) do
     if item.id == lost_at then
       return item.object
     end
   end
-  for _, item in ipairs(ages.contested(ask)) do
-    if winner_over(item.object, ask) or earlier_winner(item.object, ask) then
+  for _, item in ipairs(ages.contested(request)) do
+    if winner_over(item.object, request) or earlier_winner(item.object, request) then
       return item.object
     end
   end
@@ -82,16 +82,16 @@ function conflicts.judge(ask)
 end
 
 -- Ends the caller's request, which has lost at a mutex, and returns the winner.
-function conflicts.lose(ask, object)
-  ages.identify(ask)
-  local winner = call('HGET', request_key(ask.id), 'winner')
+function conflicts.lose(request, object)
+  ages.identify(request)
+  local winner = call('HGET', request_key(request.id), 'winner')
   if not winner then
-    winner = winner_over(object, ask) or earlier_winner(object, ask) or newest.of(object).holder
-    leave_queues(ask)
-    record_loss(object, ask, winner)
+    winner = winner_over(object, request) or earlier_winner(object, request) or newest.of(object).holder
+    leave_queues(request)
+    record_loss(object, request, winner)
   end
-  if ask.uid ~= '' and not ask.final then
-    call('SET', memory_key(object, 'told/' .. ask.uid), '1', 'PX', WEEK)
+  if request.uid ~= '' and not request.final then
+    call('SET', memory_key(object, 'told/' .. request.uid), '1', 'PX', WEEK)
   end
   return winner
 end
@@ -168,20 +168,20 @@ function conflicts.note_grant(object, request)
 end
 
 -- Lets a request that has not lost compete. It may be the newest.
-function conflicts.enter(ask)
-  for _, item in ipairs(ages.contested(ask)) do
+function conflicts.enter(request)
+  for _, item in ipairs(ages.contested(request)) do
     local object = item.object
     local before, lease = newest.of(object), holding_lease(object)
-    if object.conflict ~= 'Skip' and ask.time > before.time then
-      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, ask.time)
-      newest.put(object, ask, outdates and legacy.deferred_stop(lease.token) or before.stops)
+    if object.conflict ~= 'Skip' and request.time > before.time then
+      local outdates = lease and lease.token ~= before.stops and newest.is_before(before.time, request.time)
+      newest.put(object, request, outdates and legacy.deferred_stop(lease.token) or before.stops)
       object.needs_review = true
     end
-    if ask.is_known and call('HGET', request_key(ask.id), 'holder') then
-      call('HSET', request_key(ask.id), unpack(conflict_fields(ask)))
+    if request.is_known and call('HGET', request_key(request.id), 'holder') then
+      call('HSET', request_key(request.id), unpack(conflict_fields(request)))
     end
-    conflicts.review(object, ask.time > 0)
-    call('ZADD', entrants_key(object), text(NOW), ask.id)
+    conflicts.review(object, request.time > 0)
+    call('ZADD', entrants_key(object), text(NOW), request.id)
     call('PEXPIRE', entrants_key(object), WEEK)
   end
 end

@@ -24,42 +24,43 @@ local function leave_queues(request)
 end
 
 -- Replaces the request of a dead waiter. The new request gets its place in the queue, with permits of its own.
-local function take_place(ask, object, rival)
+local function take_place(request, object, rival)
   local old = read_request(rival)
   leave_queues(old)
   wake_followers(rival)
   call('UNLINK', request_key(rival), wake_key(rival))
-  ask.seq, ask.since, ask.aged = old.seq, old.since, old.aged
-  record(object, 'replaced', ask.holder, '', '', '')
+  request.seq, request.since, request.aged = old.seq, old.since, old.aged
+  record(object, 'replaced', request.holder, '', '', '')
 end
 
-local function asks_the_same(ask, request)
+local function asks_the_same(request, other)
   local permits = {}
-  for _, item in ipairs(request.items) do
+  for _, item in ipairs(other.items) do
     permits[item.id] = item.permits
   end
-  for _, item in ipairs(ask.items) do
+  for _, item in ipairs(request.items) do
     if permits[item.id] ~= item.permits then
       return false
     end
   end
-  return #ask.items == #request.items
+  return #request.items == #other.items
 end
 
 -- Forgets what a request has asked for before, if its hold has got a part of that since. It keeps its place.
-local function drop_outdated(ask)
-  local known = ask.is_known and read_request(ask.id)
-  if known and not asks_the_same(ask, known) then
-    take_place(ask, ask.items[1].object, ask.id)
+local function drop_outdated(request)
+  local known = request.is_known and read_request(request.id)
+  if known and not asks_the_same(request, known) then
+    take_place(request, request.items[1].object, request.id)
   end
 end
 
 -- Returns another queued request of the holder for the same permits, and its object. The runners of a once never share.
-local function leader_of(ask)
-  for _, item in ipairs(ask.items) do
-    local id = string.sub(item.id, 1, 5) ~= 'once/' and call('HGET', item.object.waiting, entry_of(item.object, ask))
-    local leader = id and id ~= ask.id and id ~= 'pod/' .. ask.uid and read_request(id)
-    if leader and asks_the_same(ask, leader) then
+local function leader_of(request)
+  for _, item in ipairs(request.items) do
+    local id = string.sub(item.id, 1, 5) ~= 'once/'
+      and call('HGET', item.object.waiting, entry_of(item.object, request))
+    local leader = id and id ~= request.id and id ~= 'pod/' .. request.uid and read_request(id)
+    if leader and asks_the_same(request, leader) then
       return leader, item.object
     end
   end
@@ -81,34 +82,34 @@ local function pass_place(id)
 end
 
 -- Lets a pod that was unscheduled before begin with the start that was granted to it, or take the place kept for it.
-local function use_reservation(ask)
-  local parked = 'pod/' .. ask.uid
-  for _, item in ipairs(ask.uid ~= '' and not is_parked(ask.id) and ask.items or {}) do
+local function use_reservation(request)
+  local parked = 'pod/' .. request.uid
+  for _, item in ipairs(request.uid ~= '' and not is_parked(request.id) and request.items or {}) do
     local object = item.object
-    local entry = object.window and entry_of(object, {holder = ask.holder, id = parked})
+    local entry = object.window and entry_of(object, {holder = request.holder, id = parked})
     if entry and call('HGET', lease_key(object, entry), 'claim') then
-      ask.reserved = parked
+      request.reserved = parked
     elseif entry and call('HGET', object.waiting, entry) == parked and read_request(parked) then
-      take_place(ask, object, parked)
+      take_place(request, object, parked)
     end
   end
 end
 
 -- Probes another waiting request of the same holder. If it does not answer in time, this request takes its place. A pod
 -- takes the place that was kept for it at once. A request that is parked for another pod cannot answer, and goes first.
-local function challenge(ask, object, rival)
-  if rival == 'pod/' .. ask.uid then
-    take_place(ask, object, rival)
+local function challenge(request, object, rival)
+  if rival == 'pod/' .. request.uid then
+    take_place(request, object, rival)
     return nil, -1
   elseif is_parked(rival) then
     return PROBING, PROBE_WINDOW
   end
   local p = call('HMGET', request_key(rival), 'probe', 'probed', 'answered')
-  if p[3] == ask.id then
+  if p[3] == request.id then
     return DUPLICATE, -1
   end
-  if p[1] ~= ask.id then
-    call('HSET', request_key(rival), 'probe', ask.id, 'probed', text(NOW))
+  if p[1] ~= request.id then
+    call('HSET', request_key(rival), 'probe', request.id, 'probed', text(NOW))
     wake(rival, 'probe')
     return PROBING, PROBE_WINDOW
   end
@@ -116,47 +117,49 @@ local function challenge(ask, object, rival)
   if left > 0 then
     return PROBING, left
   end
-  take_place(ask, object, rival)
+  take_place(request, object, rival)
   return nil, -1
 end
 
 -- Returns the fields by which lib/conflicts judges a request while it waits.
-local function conflict_fields(ask)
+local function conflict_fields(request)
   return records.append({}, {
-    time = text(ask.time), work = ask.work, competitor = ask.competitor, hold = ask.competitor and ask.hold and '1',
+    time = text(request.time), work = request.work, competitor = request.competitor,
+    hold = request.competitor and request.hold and '1',
   })
 end
 
-local function optional_fields(ask)
-  local fields = ask.time and conflict_fields(ask) or {}
-  if ask.client ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+local function optional_fields(request)
+  local fields = request.time and conflict_fields(request) or {}
+  if request.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', request.client
   end
   return fields
 end
 
 -- Creates or refreshes the request's hash. This call also answers a probe.
-local function keep_request(ask)
-  local key = request_key(ask.id)
-  local known = read_request(ask.id)
+local function keep_request(request)
+  local key = request_key(request.id)
+  local known = read_request(request.id)
   if not known then
     local bypass = math.huge
     local names = {}
-    for i, item in ipairs(ask.items) do
+    for i, item in ipairs(request.items) do
       bypass = math.min(bypass, item.object.epoch and terms_of(item.object).bypass or MAX_BYPASS)
       names[i] = item.id .. '=' .. text(item.permits)
     end
-    if not ask.seq then
-      ask.seq, ask.since, ask.aged = call('INCR', sequence_key()), NOW, NOW + bypass
-      if ask.seq == 1 then
+    if not request.seq then
+      request.seq, request.since, request.aged = call('INCR', sequence_key()), NOW, NOW + bypass
+      if request.seq == 1 then
         call('PEXPIRE', sequence_key(), WAITER_TTL)
       end
     end
-    local pod, uid = pod_fields(ask.holder)
-    call('HSET', key, 'holder', ask.holder, 'items', table.concat(names, ' '), 'priority', text(ask.priority),
-      'seq', text(ask.seq), 'since', text(ask.since), 'aged', text(ask.aged), 'ttl', text(ask.ttl), 'pod', '',
-      'uid', '', pod, ask.pod, uid, ask.uid, 'node', ask.node, 'format', '4', unpack(optional_fields(ask)))
-    known = ask
+    local pod, uid = pod_fields(request.holder)
+    call('HSET', key, 'holder', request.holder, 'items', table.concat(names, ' '), 'priority', text(request.priority),
+      'seq', text(request.seq), 'since', text(request.since), 'aged', text(request.aged), 'ttl', text(request.ttl),
+      'pod', '', 'uid', '', pod, request.pod, uid, request.uid, 'node', request.node, 'format', '4',
+      unpack(optional_fields(request)))
+    known = request
   else
     local probe = call('HGET', key, 'probe')
     if probe then
@@ -164,7 +167,7 @@ local function keep_request(ask)
       call('HDEL', key, 'probe', 'probed')
     end
   end
-  local ttl = is_parked(ask.id) and PARKED_TTL or WAITER_TTL
+  local ttl = is_parked(request.id) and PARKED_TTL or WAITER_TTL
   call('PEXPIRE', key, ttl)
   call('PEXPIRE', sequence_key(), ttl, 'GT') -- it lasts as long as the last request
   return known
@@ -172,20 +175,20 @@ end
 
 -- Lets a request wait behind its leader, and returns the code of its reply. If the leader's heartbeat is overdue, it
 -- takes that place, and returns nil. The controller asks again and again for a parked follower.
-local function follow(ask, leader, object)
+local function follow(request, leader, object)
   local key = request_key(leader.id)
   if not is_parked(leader.id) and WAITER_TTL - call('PTTL', key) >= HEARTBEAT + CLAIM_WINDOW then
-    take_place(ask, object, leader.id)
+    take_place(request, object, leader.id)
     return nil
-  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. ask.id) then
+  elseif call('HLEN', key) >= MEMBERS_LIMIT and not call('HGET', key, MEMBER .. request.id) then
     return PROBING -- it asks again until its holder has the lease
   end
-  ask.seq, ask.since, ask.aged = leader.seq, leader.since, leader.aged
-  keep_request(ask)
-  if call('HSET', key, 'followed', '1', MEMBER .. ask.id, ask.member) > 0 then
-    record(object, 'joined', ask.holder, '', '', ask.pod)
+  request.seq, request.since, request.aged = leader.seq, leader.since, leader.aged
+  keep_request(request)
+  if call('HSET', key, 'followed', '1', MEMBER .. request.id, request.member) > 0 then
+    record(object, 'joined', request.holder, '', '', request.pod)
   end
-  return is_parked(ask.id) and PROBING or QUEUED
+  return is_parked(request.id) and PROBING or QUEUED
 end
 
 -- Keeps the queue of an object that does not exist yet. The event of a new waiter has announced it.
@@ -197,28 +200,29 @@ local function await_creation(object)
 end
 
 -- Returns the items for whose objects a request must be in the queue. `missing` are those that do not exist.
-local function places_of(ask, request)
-  if ask.missing or #ask.items == 1 then
-    return ask.missing or ask.items
-  elseif is_placed(request) then
+local function places_of(request, stored)
+  if request.missing or #request.items == 1 then
+    return request.missing or request.items
+  elseif is_placed(stored) then
     return {}
   end
-  local places = places_for(request)
-  return #places > 0 and places or {ask.items[1]}
+  local places = places_for(stored)
+  return #places > 0 and places or {request.items[1]}
 end
 
 -- Puts the request into the queues it is missing from. A waiter that was skipped alive returns to its place.
-local function join_queues(ask, request)
-  for _, item in ipairs(places_of(ask, request)) do
+-- `stored` is the same request as `keep_request` returns it, with its place in the order.
+local function join_queues(request, stored)
+  for _, item in ipairs(places_of(request, stored)) do
     local object = item.object
-    if item.is_new or not call('ZSCORE', object.queue, entry_of(object, ask)) then
-      enter_queue(object, request, item.permits)
+    if item.is_new or not call('ZSCORE', object.queue, entry_of(object, request)) then
+      enter_queue(object, stored, item.permits)
     end
     if not object.epoch then
       await_creation(object)
     end
   end
-  for _, item in ipairs(#ask.items > 1 and ask.items or {}) do
-    key_lists.want(item.object, ask.id)
+  for _, item in ipairs(#request.items > 1 and request.items or {}) do
+    key_lists.want(item.object, request.id)
   end
 end

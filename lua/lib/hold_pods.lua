@@ -62,12 +62,15 @@ function hold_pods.update(hold)
 end
 
 -- Lists the pod of a request, in the place that it has. Returns true if that is a change.
-function hold_pods.put(hold, ask, state)
+function hold_pods.put(hold, request, state)
   local before, pods, at = hold.pods, read(hold), 1
-  while pods[at] and pods[at].uid ~= ask.uid do
+  while pods[at] and pods[at].uid ~= request.uid do
     at = at + 1
   end
-  pods[at] = {uid = ask.uid, name = string.match(ask.pod, '^%S*'), state = state, index = ask.index, step = ask.step}
+  pods[at] = {
+    uid = request.uid, name = string.match(request.pod, '^%S*'), state = state, index = request.index,
+    step = request.step,
+  }
   write(hold, pods)
   return hold.pods ~= before
 end
@@ -85,16 +88,16 @@ function hold_pods.strike(hold, uid)
 end
 
 -- Returns the name of a pod that does the work of a request, if as many do as may at once.
-function hold_pods.predecessor(hold, ask)
+function hold_pods.predecessor(hold, request)
   local names = {}
-  for _, pod in ipairs(ask.step ~= '' and read(hold) or {}) do
-    if pod.state == 'joined' and pod.uid == ask.uid then
+  for _, pod in ipairs(request.step ~= '' and read(hold) or {}) do
+    if pod.state == 'joined' and pod.uid == request.uid then
       return nil
-    elseif pod.state == 'joined' and pod.step == ask.step and pod.index == ask.index then
+    elseif pod.state == 'joined' and pod.step == request.step and pod.index == request.index then
       names[#names + 1] = pod.name
     end
   end
-  return #names >= ask.parallelism and names[1] or nil
+  return #names >= request.parallelism and names[1] or nil
 end
 
 -- True if a pod has left the lease, and another one does its work now.

@@ -57,11 +57,11 @@ function holds.wait_again(hold, anew)
 end
 
 -- True if a request would continue a run although another holder has had the lock. `Hold.admits` predicts this.
-local function is_out_of_turn(hold, ask)
-  if not hold.overtakenby or (hold.run and hold.run ~= ask.run) then
+local function is_out_of_turn(hold, request)
+  if not hold.overtakenby or (hold.run and hold.run ~= request.run) then
     return false
   end
-  local place = ask.step ~= '' and hold_pods.place_of(hold, ask.step)
+  local place = request.step ~= '' and hold_pods.place_of(hold, request.step)
   if place == 1 then
     return false
   end
@@ -69,22 +69,22 @@ local function is_out_of_turn(hold, ask)
 end
 
 -- Returns what keeps a request from a hold: a code, and further fields for the reply. Nil if nothing does.
--- `ask.hold` is the time at which its Job was run again, or 0.
-local function obstacle(hold, ask)
-  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= ask.hold
+-- `request.hold` is the time at which its Job was run again, or 0.
+local function obstacle(hold, request)
+  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= request.hold
   if needs_rerun and hold.state == 'superseded' then
     return SUPERSEDED
-  elseif is_out_of_turn(hold, ask) then
+  elseif is_out_of_turn(hold, request) then
     return LOST, {overtaken_by = hold.overtakenby}
   elseif needs_rerun then
     return LOST
   end
-  local predecessor = hold_pods.predecessor(hold, ask)
+  local predecessor = hold_pods.predecessor(hold, request)
   -- The lease of a hold that has given way, or begins anew, must reach the waiters.
   local is_draining = hold.state == 'waiting' and not hold.ended and hold.lease and hold.lease.token == hold.token
   if predecessor or is_draining then
     hold.asked = text(NOW)
-    hold.object.changed = hold_pods.put(hold, ask, 'replacing') or hold.object.changed
+    hold.object.changed = hold_pods.put(hold, request, 'replacing') or hold.object.changed
     hold_records.save(hold)
     return PROBING, {predecessor = predecessor}
   end
@@ -93,13 +93,13 @@ end
 
 -- Gives each item of a request its `hold`. Returns why the request cannot go on: a code, the object, and when to ask
 -- again. The request then has `remarks` for the reply. An object with a window counts starts, and holds nothing.
-function holds.objection(ask)
-  for _, item in ipairs(ask.items) do
+function holds.objection(request)
+  for _, item in ipairs(request.items) do
     if not item.object.window then
-      item.hold = hold_records.load(item.object, ask.holder)
-      local code, remarks = obstacle(item.hold, ask)
+      item.hold = hold_records.load(item.object, request.holder)
+      local code, remarks = obstacle(item.hold, request)
       if code then
-        ask.remarks = remarks
+        request.remarks = remarks
         return code, item.object, code == PROBING and PROBE_WINDOW or nil
       end
     end
@@ -108,31 +108,31 @@ function holds.objection(ask)
 end
 
 -- Returns the items of a request of which its hold has no lease yet; all if it lacks none.
-function holds.lacking(ask)
+function holds.lacking(request)
   local items = {}
-  for _, item in ipairs(ask.items) do
+  for _, item in ipairs(request.items) do
     if not item.hold or item.hold.state ~= 'active' then
       items[#items + 1] = item
     end
   end
-  return #items > 0 and items or ask.items
+  return #items > 0 and items or request.items
 end
 
 -- Notes that a request waits for the lock of its hold.
-function holds.queue(hold, ask)
+function holds.queue(hold, request)
   if hold.state ~= 'active' and not hold.lease then
     if hold.state ~= 'waiting' then
       holds.wait_again(hold, false)
     end
     if not hold.ended then
-      hold.run = ask.run
+      hold.run = request.run
     end
     hold_records.save(hold)
   end
 end
 
 -- Adds the pod of a granted request to its hold, which is active from then on.
-function holds.join(hold, ask)
+function holds.join(hold, request)
   local lease = hold.lease
   if hold.overtakenby or hold_records.is_complete(hold) then -- this is the first step of a run
     hold.since, hold.steps = nil, nil
@@ -146,9 +146,9 @@ function holds.join(hold, ask)
     lease.hold = true
     membership.settle(lease)
   end
-  hold.run = ask.run
-  hold_pods.add_step(hold, ask.job, ask.step)
-  hold_pods.put(hold, ask, 'joined')
+  hold.run = request.run
+  hold_pods.add_step(hold, request.job, request.step)
+  hold_pods.put(hold, request, 'joined')
   hold_records.activate(hold)
   -- Later than a renewal of the same millisecond, so that a verdict from before this pod ends nothing.
   hold_records.tend(hold, math.max(NOW, (hold.seen or 0) + 1))
@@ -156,10 +156,10 @@ function holds.join(hold, ask)
 end
 
 -- Returns the holder of a hold among the first leases of an object, if the pod of a request is its member.
-function holds.of_pod(object, ask)
+function holds.of_pod(object, request)
   for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
     local lease = membership.read(object, holder)
-    if lease and lease.hold and membership.has_client(lease, member_name(ask.pod, ask.uid, ask.node)) then
+    if lease and lease.hold and membership.has_client(lease, member_name(request.pod, request.uid, request.node)) then
       return holder
     end
   end

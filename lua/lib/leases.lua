@@ -14,13 +14,13 @@ local function moment_after(ttl)
 end
 
 -- Returns the ttl of a lease. A ttl below zero is the object's own. A start counts until it has left the window.
-local function ttl_for(ask, object)
-  return object.window or ask.ttl < 0 and object.ttl or ask.ttl
+local function ttl_for(request, object)
+  return object.window or request.ttl < 0 and object.ttl or request.ttl
 end
 
 -- Returns when a lease ends that is granted now.
-local function moment_for(ask, object)
-  return moment_after(ttl_for(ask, object))
+local function moment_for(request, object)
+  return moment_after(ttl_for(request, object))
 end
 
 -- Notes the longest time for which this call gives a lease of a key.
@@ -79,20 +79,20 @@ local function add_lease(object, holder, moment)
 end
 
 -- Adds the pod and the client that hold the lease, where known, and whether the grant still needs to be confirmed.
-local function owner_fields(ask, claimed)
+local function owner_fields(request, claimed)
   local fields = claimed and {'claim', '1'} or {}
-  local pod, uid = pod_fields(ask.holder)
-  if ask.pod ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = pod, ask.pod
+  local pod, uid = pod_fields(request.holder)
+  if request.pod ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = pod, request.pod
   end
-  if ask.uid ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = uid, ask.uid
+  if request.uid ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = uid, request.uid
   end
-  if ask.node ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'node', ask.node
+  if request.node ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'node', request.node
   end
-  if ask.client ~= '' then
-    fields[#fields + 1], fields[#fields + 2] = 'client', ask.client
+  if request.client ~= '' then
+    fields[#fields + 1], fields[#fields + 2] = 'client', request.client
   end
   return fields
 end
@@ -109,33 +109,32 @@ local function count_transition(object, holder)
 end
 
 -- Returns what the event of a grant has beyond the usual fields. Most pods hold under their own name.
-local function grant_fields(ask)
+local function grant_fields(request)
   local fields = {}
-  if ask.pod ~= '' and ask.pod ~= ask.holder then
-    fields[#fields + 1], fields[#fields + 2] = 'pod', ask.pod
+  if request.pod ~= '' and request.pod ~= request.holder then
+    fields[#fields + 1], fields[#fields + 2] = 'pod', request.pod
   end
-  if ask.since then
-    fields[#fields + 1], fields[#fields + 2] = 'waited', text(math.max(0, NOW - ask.since))
+  if request.since then
+    fields[#fields + 1], fields[#fields + 2] = 'waited', text(math.max(0, NOW - request.since))
   end
   return fields
 end
 
--- Gives a counted lease its token, its slots and its hash. `ask` is the request: id, holder, ttl, owner fields. Returns
--- the token.
-local function describe_lease(object, ask, permits, moment, claimed)
+-- Gives a counted lease its token, its slots and its hash. Returns the token.
+local function describe_lease(object, request, permits, moment, claimed)
   object.token = math.max(object.token + 1, NOW_US)
   object.grants = object.grants + 1
   if string.sub(object.id, 1, 6) == 'lease/' then
-    count_transition(object, ask.holder)
+    count_transition(object, request.holder)
   end
-  local holder, token, count = entry_of(object, ask), text(object.token), text(permits)
+  local holder, token, count = entry_of(object, request), text(object.token), text(permits)
   local ends = end_of(moment)
   if permits ~= 1 then
     set_permits(object, holder, permits, 1)
   end
   local twin = lease_key(object, holder)
-  call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(ask, object)),
-    'request', ask.id, unpack(owner_fields(ask, claimed)))
+  call('HSET', twin, 'token', token, 'permits', count, 'since', text(NOW), 'ttl', text(ttl_for(request, object)),
+    'request', request.id, unpack(owner_fields(request, claimed)))
   local named = object.slots and slots.take(object, permits, holder)
   if named then
     call('HSET', twin, 'slots', named)
@@ -145,11 +144,11 @@ local function describe_lease(object, ask, permits, moment, claimed)
   end
   set(object, 'token', token)
   set(object, 'grants', text(object.grants))
-  record(object, 'granted', ask.holder, token, count, ends, '', named, grant_fields(ask))
+  record(object, 'granted', request.holder, token, count, ends, '', named, grant_fields(request))
   return token
 end
 
-local function grant(object, ask, permits, moment, claimed)
-  add_lease(object, entry_of(object, ask), moment)
-  return describe_lease(object, ask, permits, moment, claimed)
+local function grant(object, request, permits, moment, claimed)
+  add_lease(object, entry_of(object, request), moment)
+  return describe_lease(object, request, permits, moment, claimed)
 end

@@ -18,9 +18,9 @@ do
     return object.newest
   end
 
-  function newest.put(object, ask, stops)
-    object.newest = {time = ask.time, work = ask.work, stops = stops, holder = ask.holder}
-    set(object, 'latest', text(ask.time) .. ' ' .. ask.work .. ' ' .. stops .. ' ' .. ask.holder)
+  function newest.put(object, request, stops)
+    object.newest = {time = request.time, work = request.work, stops = stops, holder = request.holder}
+    set(object, 'latest', text(request.time) .. ' ' .. request.work .. ' ' .. stops .. ' ' .. request.holder)
     object.changed = true
   end
 

@@ -32,7 +32,7 @@ def bench(monkeypatch):
     """The functions as they are built with the new fields. Their general path counts its acquires."""
     monkeypatch.setitem(models.SPECS, Kind.SEMAPHORE, Spec)
     monkeypatch.setitem(models.STATUSES, Kind.SEMAPHORE, Status)
-    general = "local function decide(asked)\n"
+    general = "local function decide(request)\n"
     counting = FILES["permit_acquire"].replace(general, general + "call('INCR', 'general')\n")
     name, source = build(FILES | {"permit_acquire": counting})
     client = fakeredis.FakeRedis(server=fakeredis.FakeServer(server_type="redis"), decode_responses=True)

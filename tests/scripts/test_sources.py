@@ -27,7 +27,7 @@ BODY = SOURCE.partition("\n")[2]
 # Numbers of 14 digits and more: moments in ms, tokens and epochs in µs, places in a queue.
 LARGE = (
     r"(?:NOW|NOW_US|moment|ends|expiry|deadline|ends_at|"
-    r"object\.(?:token|calm|watched|expiry_before)|(?:ask|request|old|known)\.(?:seq|since|aged)|"
+    r"object\.(?:token|calm|watched|expiry_before)|(?:request|stored|old|known)\.(?:seq|since|aged)|"
     r"(?:score_of|moment_for|moment_after|next_moment|next_expiry|deadline|number)\([^()]*\))"
 )
 
