@@ -36,7 +36,7 @@ local function note_failure(object, each, rank)
   local known = coming.failure(object, each.id)
   if not each.at then
     notes.drop(object, 'failure', each.id)
-    object.changed = object.changed or known
+    object.changed = object.changed or known ~= nil
   elseif not known or known.sentence .. '\n' .. known.json ~= each.rest then
     local is_same = known and math.abs(known.at - each.at) < 1000 -- Kubernetes has the time in seconds
     local at = is_same and known.at or math.min(NOW, each.at + 999)

@@ -13,7 +13,9 @@
 operation('once_wait', GROWS, function()
   local object = object_for(MAKES)
   local is_new = not object.done and keep_listener(object.meta, ARGV[1])
-  object.changed = is_new and object.epoch or object.changed
+  if is_new and object.epoch then
+    object.changed = true
+  end
   finish()
   if not object.epoch then
     note_awaited(object, is_new)

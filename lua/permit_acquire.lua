@@ -41,7 +41,7 @@
 
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
 local HOLDERS_NAMED = 3
-local NUMBER_OPTIONS = {final = true, hold = true, parallelism = true, time = true}
+local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
 local TEXT_OPTIONS = {
   block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
   work = true,
@@ -63,6 +63,8 @@ local function read_pairs(request)
       request[name] = whole(i, name, 0)
     elseif TEXT_OPTIONS[name] then
       request[name] = ARGV[i]
+    elseif name == 'hold' then
+      request.is_hold, request.rerun_at = true, whole(i, name, 0)
     else
       request.items[#request.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
     end
@@ -88,7 +90,8 @@ local function read_arguments()
   read_pairs(request)
   request.member = member_name(request.pod, request.uid, request.node, request.client)
   -- A request that was cancelled must not be granted by an acquire that arrives late.
-  request.is_cancelled, request.is_known = unpack(call('HMGET', request_key(request.id), 'cancelled', 'holder'))
+  local stored = call('HMGET', request_key(request.id), 'cancelled', 'holder')
+  request.is_cancelled, request.is_known = stored[1] and true, stored[2] and true
   if #request.items == 1 then
     open_items(request)
   else
@@ -167,7 +170,7 @@ local function wait_in_line(request)
       leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
     elseif rival and rival ~= request.id then
       local code, next_change = challenge(request, item.object, rival)
-      if code == DUPLICATE and request.hold then
+      if code == DUPLICATE and request.is_hold then
         return PROBING, item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
       elseif code then
         return code, item.object, next_change
@@ -242,7 +245,7 @@ local function continue(request)
       return item.lease and item.lease.request ~= request.id and item.lease.request ~= 'pod/' .. request.uid
     end)
     if other then
-      return request.hold and PROBING or FIXED, other, request.hold and PROBE_WINDOW
+      return request.is_hold and PROBING or FIXED, other, request.is_hold and PROBE_WINDOW
     end
     give_back_rest(request)
   end
@@ -330,10 +333,10 @@ local function decide_for_hold(request)
     ages.note_member(request)
   end
   for _, item in ipairs(all) do
-    if item.hold and joins then
-      holds.join(item.hold, request)
-    elseif item.hold and code == QUEUED then
-      holds.queue(item.hold, request)
+    if item.hold_record and joins then
+      holds.join(item.hold_record, request)
+    elseif item.hold_record and code == QUEUED then
+      holds.queue(item.hold_record, request)
     end
   end
   return code, object, next_change
@@ -437,7 +440,7 @@ operation('permit_acquire', GROWS, function()
     return reply
   end
   CALLER = not is_parked(request.id) and request.id
-  local code, object, next_change = (request.hold and decide_for_hold or decide)(request)
+  local code, object, next_change = (request.is_hold and decide_for_hold or decide)(request)
   object = object or request.items[1].object
   local winner = code == SUPERSEDED and conflicts.lose(request, object)
   if code == GRANTED and request.is_known then
@@ -459,7 +462,7 @@ operation('permit_acquire', GROWS, function()
   if code == QUEUED and not object.epoch then
     code = ABSENT
   end
-  local is_blocked_in_pod = request.uid ~= '' and not request.hold and (code == QUEUED or code == REFUSED)
+  local is_blocked_in_pod = request.uid ~= '' and not request.is_hold and (code == QUEUED or code == REFUSED)
   -- The class Reply in flows/acquisition/requests.py describes these fields.
   return records.append(records.append({code, next_change}, request.remarks or {}), {
     own_hold = is_blocked_in_pod and holds.of_pod(object, request),

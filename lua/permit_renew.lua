@@ -40,7 +40,7 @@ end
 
 -- True unless the lease is full, or the member is an acquire that has left it, or a pod that was replaced in its hold.
 local function may_join(lease, member)
-  if lease.hold and not membership.has_client(lease, member)
+  if lease.is_hold and not membership.has_client(lease, member)
     and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), string.match(member, '^%S*')) then
     return false
   end

@@ -1,5 +1,5 @@
-#!lua name=konductor_606e318c82
-local LIBRARY = 'konductor_606e318c82'
+#!lua name=konductor_4bf5e61879
+local LIBRARY = 'konductor_4bf5e61879'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -1610,7 +1610,7 @@ local function hide(object)
   end
   set(object, 'permits', limit and '0' or text(object.permits))
   set(object, 'limit', limit or nil)
-  object.limit, object.is_hidden, object.changed = limit, limit, true
+  object.limit, object.is_hidden, object.changed = limit, limit ~= false, true
   if object.keyed and not object.parent then
     keys.renew_version(object)
   end
@@ -2119,7 +2119,7 @@ function membership.read(object, holder)
   local member = not t[12] and member_name(pod, uid, t[10], t[11])
   return t[1] and {
     object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
-    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13], slots = t[14],
+    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], is_hold = t[13] and true, slots = t[14],
     listed = t[15], adopted = t[16], only_client = member and client_of(member), only_member = not t[15] and member,
   } or nil
 end
@@ -2226,7 +2226,7 @@ function membership.prolong(lease, moment)
   end
 end
 function membership.settle(lease)
-  local floor = lease.hold and moment_after(lease.ttl) or 0
+  local floor = lease.is_hold and moment_after(lease.ttl) or 0
   local last, is_close = last_client(lease, floor)
   local moment = math.max(floor, last and last.ends or 0)
   if moment <= NOW then
@@ -2628,7 +2628,7 @@ local function may_be_overtaken(hold)
   return hold.ended and hold.steps and not hold.overtakenby and not hold_records.is_complete(hold)
 end
 local function update_state(hold)
-  local is_held = hold.lease and hold.lease.hold
+  local is_held = hold.lease and hold.lease.is_hold
   if (is_held and hold.token ~= hold.lease.token) or (hold.seen and not hold.token) then
     hold.unlisted, hold.token = '1', '0' -- 0.2.0 has begun it, or the record is lost
     hold_pods.add_step(hold, '', '')
@@ -2715,7 +2715,7 @@ function holds.let_go(hold, why)
   hold.object.changed = true
   if hold.state == 'active' then
     call('HDEL', hold.lease.key, 'hold')
-    hold.lease.hold, hold.ended = false, text(NOW)
+    hold.lease.is_hold, hold.ended = false, text(NOW)
     if not membership.settle(hold.lease) then
       record(hold.object, 'released', hold.holder, hold.token, '', why)
     end
@@ -2759,7 +2759,7 @@ local function is_out_of_turn(hold, request)
   return hold.run or place -- without a run, a new name may be the next run's first step
 end
 local function obstacle(hold, request)
-  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= request.hold
+  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= request.rerun_at
   if needs_rerun and hold.state == 'superseded' then
     return 'superseded'
   elseif is_out_of_turn(hold, request) then
@@ -2780,8 +2780,8 @@ end
 function holds.objection(request)
   for _, item in ipairs(request.items) do
     if not item.object.window then
-      item.hold = hold_records.load(item.object, request.holder)
-      local code, remarks = obstacle(item.hold, request)
+      item.hold_record = hold_records.load(item.object, request.holder)
+      local code, remarks = obstacle(item.hold_record, request)
       if code then
         request.remarks = remarks
         return code, item.object, code == 'probing' and PROBE_WINDOW or nil
@@ -2793,7 +2793,7 @@ end
 function holds.lacking(request)
   local items = {}
   for _, item in ipairs(request.items) do
-    if not item.hold or item.hold.state ~= 'active' then
+    if not item.hold_record or item.hold_record.state ~= 'active' then
       items[#items + 1] = item
     end
   end
@@ -2818,10 +2818,10 @@ function holds.join(hold, request)
       hold.pods, hold.unlisted = nil, nil
     end
   end
-  if not lease.hold then
+  if not lease.is_hold then
     membership.share(lease)
     call('HSET', lease.key, 'hold', '1')
-    lease.hold = true
+    lease.is_hold = true
     membership.settle(lease)
   end
   hold.run = request.run
@@ -2834,7 +2834,8 @@ end
 function holds.of_pod(object, request)
   for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
     local lease = membership.read(object, holder)
-    if lease and lease.hold and membership.has_client(lease, member_name(request.pod, request.uid, request.node)) then
+    if lease and lease.is_hold
+      and membership.has_client(lease, member_name(request.pod, request.uid, request.node)) then
       return holder
     end
   end
@@ -2856,7 +2857,7 @@ local function mark(object, holder)
   local lease = membership.read(object, holder)
   membership.set(lease, 'overdue', text(NOW))
   record(object, 'overdue', holder, lease.token, '', object.features.maxhold)
-  if lease.hold then
+  if lease.is_hold then
     holds.finish(hold_records.load(object, holder), 'MaxHoldExceeded')
   end
 end
@@ -2958,7 +2959,7 @@ local function read_request(id)
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
     look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
-    work = r[18] or '', format = r[19], competitor = r[20], hold = r[21], winner = r[22],
+    work = r[18] or '', format = r[19], competitor = r[20], is_hold = r[21] and true, winner = r[22],
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -3585,7 +3586,7 @@ end
 local function conflict_fields(request)
   return records.append({}, {
     time = text(request.time), work = request.work, competitor = request.competitor,
-    hold = request.competitor and request.hold and '1',
+    hold = request.competitor and request.is_hold and '1',
   })
 end
 local function optional_fields(request)
@@ -3781,7 +3782,7 @@ end
 local function time_of_hold(request, items)
   local continued = {}
   for _, item in ipairs(items) do
-    continued[#continued + 1] = item.hold and continues(item.hold, request) and item or nil
+    continued[#continued + 1] = item.hold_record and continues(item.hold_record, request) and item or nil
   end
   local time = (dated(continued, request.work) or request).time
   for _, item in ipairs(items) do
@@ -3802,7 +3803,7 @@ function ages.identify(request)
   request.time = own and own.time or request.time or known and known.time
     or time_of_request(request, items, known and known.since)
   request.work = own and own.hold or request.work
-  if request.hold then
+  if request.is_hold then
     request.work = string.gsub(request.holder, '%s', '+')
     request.competitor, request.time = request.work, time_of_hold(request, items)
   end
@@ -3812,7 +3813,7 @@ function ages.identify(request)
       competitors.put(item.object, {name = request.competitor, time = request.time})
     end
   end
-  local first = not request.hold and (leader_of(request) or known and known.competitor and known)
+  local first = not request.is_hold and (leader_of(request) or known and known.competitor and known)
   if first then
     request.time, request.work = first.time or first.since, first.work
   end
@@ -3855,7 +3856,7 @@ local function winner_over(object, request)
 end
 local function earlier_winner(object, request)
   local competitor = competitors.get(object, request.competitor or '')
-  if competitor and (request.final or request.hold or not recall(object, 'told/' .. request.uid)) then
+  if competitor and (request.final or request.is_hold or not recall(object, 'told/' .. request.uid)) then
     return competitor.winner
   end
   return nil
@@ -3868,7 +3869,7 @@ local function record_loss(object, request, winner)
   end
   call('HSET', request_key(request.id), 'winner', winner, 'lostat', object.id)
   call('PEXPIRE', request_key(request.id), MEMORY_TTL, 'NX')
-  if request.hold then
+  if request.is_hold then
     holds.supersede(object, request.holder, request.run)
   end
   record(object, 'superseded', request.holder, '', '', winner)
@@ -3929,7 +3930,7 @@ local function stop_outdated_holder(object, is_wanted)
   if lease and latest.stops == legacy.deferred_stop(lease.token) and (is_wanted or waiting_requests(object)[1]) then
     newest.put(object, latest, lease.token)
     record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
-    if lease.hold then
+    if lease.is_hold then
       holds.supersede(object, lease.holder)
     end
   end
@@ -4660,7 +4661,7 @@ local function renew_alone(lease, member, ttl, moment)
   end
 end
 local function may_join(lease, member)
-  if lease.hold and not membership.has_client(lease, member)
+  if lease.is_hold and not membership.has_client(lease, member)
     and hold_pods.is_replaced(hold_records.load(lease.object, lease.holder), string.match(member, '^%S*')) then
     return false
   end
@@ -5063,7 +5064,7 @@ local function may_shrink(request, lease)
 end
 local function growth(request, item)
   local more = item.permits - item.lease.permits
-  local is_covered = more < 0 and not may_shrink(request, item.lease) and (request.hold or not is_fixed(item.object))
+  local is_covered = more < 0 and not may_shrink(request, item.lease) and (request.is_hold or not is_fixed(item.object))
   return is_covered and 0 or more
 end
 local function objection(request, item)
@@ -5186,7 +5187,7 @@ local slot_pauses = lib[80]
 local serve = lib[159]
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
 local HOLDERS_NAMED = 3
-local NUMBER_OPTIONS = {final = true, hold = true, parallelism = true, time = true}
+local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
 local TEXT_OPTIONS = {
   block = true, client = true, ended = true, index = true, installation = true, job = true, run = true, step = true,
   work = true,
@@ -5204,6 +5205,8 @@ local function read_pairs(request)
       request[name] = whole(i, name, 0)
     elseif TEXT_OPTIONS[name] then
       request[name] = ARGV[i]
+    elseif name == 'hold' then
+      request.is_hold, request.rerun_at = true, whole(i, name, 0)
     else
       request.items[#request.items + 1] = {id = name, permits = whole(i, 'permits', 1)}
     end
@@ -5226,7 +5229,8 @@ local function read_arguments()
   }
   read_pairs(request)
   request.member = member_name(request.pod, request.uid, request.node, request.client)
-  request.is_cancelled, request.is_known = unpack(call('HMGET', request_key(request.id), 'cancelled', 'holder'))
+  local stored = call('HMGET', request_key(request.id), 'cancelled', 'holder')
+  request.is_cancelled, request.is_known = stored[1] and true, stored[2] and true
   if #request.items == 1 then
     open_items(request)
   else
@@ -5297,7 +5301,7 @@ local function wait_in_line(request)
       leave_queue(item.object, holder) -- forgotten: even this request does not get its old place back
     elseif rival and rival ~= request.id then
       local code, next_change = challenge(request, item.object, rival)
-      if code == 'duplicate' and request.hold then
+      if code == 'duplicate' and request.is_hold then
         return 'probing', item.object, PROBE_WINDOW -- until the hold has what the other pod asks for
       elseif code then
         return code, item.object, next_change
@@ -5362,7 +5366,7 @@ local function continue(request)
       return item.lease and item.lease.request ~= request.id and item.lease.request ~= 'pod/' .. request.uid
     end)
     if other then
-      return request.hold and 'probing' or 'fixed', other, request.hold and PROBE_WINDOW
+      return request.is_hold and 'probing' or 'fixed', other, request.is_hold and PROBE_WINDOW
     end
     give_back_rest(request)
   end
@@ -5444,10 +5448,10 @@ local function decide_for_hold(request)
     ages.note_member(request)
   end
   for _, item in ipairs(all) do
-    if item.hold and joins then
-      holds.join(item.hold, request)
-    elseif item.hold and code == 'queued' then
-      holds.queue(item.hold, request)
+    if item.hold_record and joins then
+      holds.join(item.hold_record, request)
+    elseif item.hold_record and code == 'queued' then
+      holds.queue(item.hold_record, request)
     end
   end
   return code, object, next_change
@@ -5536,7 +5540,7 @@ operation('permit_acquire', GROWS, function()
     return reply
   end
   CALLER = not is_parked(request.id) and request.id
-  local code, object, next_change = (request.hold and decide_for_hold or decide)(request)
+  local code, object, next_change = (request.is_hold and decide_for_hold or decide)(request)
   object = object or request.items[1].object
   local winner = code == 'superseded' and conflicts.lose(request, object)
   if code == 'granted' and request.is_known then
@@ -5558,7 +5562,7 @@ operation('permit_acquire', GROWS, function()
   if code == 'queued' and not object.epoch then
     code = 'absent'
   end
-  local is_blocked_in_pod = request.uid ~= '' and not request.hold and (code == 'queued' or code == 'refused')
+  local is_blocked_in_pod = request.uid ~= '' and not request.is_hold and (code == 'queued' or code == 'refused')
   return records.append(records.append({code, next_change}, request.remarks or {}), {
     own_hold = is_blocked_in_pod and holds.of_pod(object, request),
     held_by = request.uid ~= '' and code == 'queued' and few_holders(object),
@@ -6195,7 +6199,9 @@ local object_for = lib[96]
 operation('once_wait', GROWS, function()
   local object = object_for(MAKES)
   local is_new = not object.done and keep_listener(object.meta, ARGV[1])
-  object.changed = is_new and object.epoch or object.changed
+  if is_new and object.epoch then
+    object.changed = true
+  end
   finish()
   if not object.epoch then
     note_awaited(object, is_new)
@@ -6229,10 +6235,10 @@ local PARTS = {
 local function latch()
   local id = id_of(KEY)
   local object = {
-    id = id, meta = KEY, waiters = waiters_key(KEY), events = KEY .. ':events', parts = {}, fields = {},
+    id = id, meta = KEY, waiters_key = waiters_key(KEY), events = KEY .. ':events', parts = {}, fields = {},
     changed = false,
   }
-  local types = {waiters = 'zset', events = 'stream'}
+  local types = {waiters_key = 'zset', events = 'stream'}
   for i, part in ipairs(PARTS[string.match(id, '^%a+')] or {}) do
     object.parts[i] = KEY .. ':' .. part
     object[part] = object.parts[i]
@@ -6306,7 +6312,7 @@ local function look_again(object, moment, request)
   if left < 0 then
     return -1
   end
-  local rank = call('ZRANK', object.waiters, request) or 0
+  local rank = call('ZRANK', object.waiters_key, request) or 0
   return rank <= WATCHERS and left + 25 * rank or left + 250 + 10 * rank
 end
 local function tell(object, word, cycle, count, target, reason)
@@ -6319,7 +6325,7 @@ local function tell_progress(object, count, target, note)
     and NOW - number(object, 'progress') >= PROGRESS_INTERVAL then
     change(object, 'progress', text(NOW))
     change(object, 'shown', shown)
-    local first = call('ZRANGE', object.waiters, 0, 0)[1]
+    local first = call('ZRANGE', object.waiters_key, 0, 0)[1]
     tell(object, 'progress', object.state.cycle, count, target, note and (first or '-') .. ' ' .. note or first)
   end
 end
@@ -6876,7 +6882,7 @@ local function note_failure(object, each, rank)
   local known = coming.failure(object, each.id)
   if not each.at then
     notes.drop(object, 'failure', each.id)
-    object.changed = object.changed or known
+    object.changed = object.changed or known ~= nil
   elseif not known or known.sentence .. '\n' .. known.json ~= each.rest then
     local is_same = known and math.abs(known.at - each.at) < 1000 -- Kubernetes has the time in seconds
     local at = is_same and known.at or math.min(NOW, each.at + 999)

@@ -61,7 +61,7 @@ end
 local function time_of_hold(request, items)
   local continued = {}
   for _, item in ipairs(items) do
-    continued[#continued + 1] = item.hold and continues(item.hold, request) and item or nil
+    continued[#continued + 1] = item.hold_record and continues(item.hold_record, request) and item or nil
   end
   local time = (dated(continued, request.work) or request).time
   for _, item in ipairs(items) do
@@ -85,7 +85,7 @@ function ages.identify(request)
   request.time = own and own.time or request.time or known and known.time
     or time_of_request(request, items, known and known.since)
   request.work = own and own.hold or request.work
-  if request.hold then
+  if request.is_hold then
     request.work = string.gsub(request.holder, '%s', '+')
     request.competitor, request.time = request.work, time_of_hold(request, items)
   end
@@ -96,7 +96,7 @@ function ages.identify(request)
     end
   end
   -- Members that queue as one have one time.
-  local first = not request.hold and (leader_of(request) or known and known.competitor and known)
+  local first = not request.is_hold and (leader_of(request) or known and known.competitor and known)
   if first then
     request.time, request.work = first.time or first.since, first.work
   end

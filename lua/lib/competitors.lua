@@ -17,7 +17,8 @@ function competitors.clear(object)
   call('UNLINK', keys_of(object))
 end
 
--- Returns the record of a competitor, or nil.
+-- Returns the record of a competitor, or nil. Replies and restores carry the record by its field names, so `hold` is
+-- named as in the model. It is the name of the hold that the competitor has joined, or false.
 function competitors.get(object, name)
   local hash, index = keys_of(object)
   local stored = weigh({call('HGET', hash, name)})[1]

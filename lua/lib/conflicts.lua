@@ -43,7 +43,7 @@ end
 -- program that polls, learns that once, and then competes again.
 local function earlier_winner(object, request)
   local competitor = competitors.get(object, request.competitor or '')
-  if competitor and (request.final or request.hold or not recall(object, 'told/' .. request.uid)) then
+  if competitor and (request.final or request.is_hold or not recall(object, 'told/' .. request.uid)) then
     return competitor.winner
   end
   return nil
@@ -58,7 +58,7 @@ local function record_loss(object, request, winner)
   end
   call('HSET', request_key(request.id), 'winner', winner, 'lostat', object.id)
   call('PEXPIRE', request_key(request.id), MEMORY_TTL, 'NX')
-  if request.hold then
+  if request.is_hold then
     holds.supersede(object, request.holder, request.run)
   end
   record(object, 'superseded', request.holder, '', '', winner)
@@ -129,7 +129,7 @@ local function stop_outdated_holder(object, is_wanted)
   if lease and latest.stops == legacy.deferred_stop(lease.token) and (is_wanted or waiting_requests(object)[1]) then
     newest.put(object, latest, lease.token)
     record(object, 'superseded', lease.holder, lease.token, '', latest.holder)
-    if lease.hold then
+    if lease.is_hold then
       holds.supersede(object, lease.holder)
     end
   end

@@ -125,7 +125,7 @@ end
 local function conflict_fields(request)
   return records.append({}, {
     time = text(request.time), work = request.work, competitor = request.competitor,
-    hold = request.competitor and request.hold and '1',
+    hold = request.competitor and request.is_hold and '1',
   })
 end
 

@@ -165,7 +165,7 @@ end
 
 -- Sets the state from the lease and from the list of the namespace.
 local function update_state(hold)
-  local is_held = hold.lease and hold.lease.hold
+  local is_held = hold.lease and hold.lease.is_hold
   if (is_held and hold.token ~= hold.lease.token) or (hold.seen and not hold.token) then
     hold.unlisted, hold.token = '1', '0' -- 0.2.0 has begun it, or the record is lost
     hold_pods.add_step(hold, '', '')

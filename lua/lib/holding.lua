@@ -86,7 +86,7 @@ end
 -- Returns by how many permits a request changes its lease. Other members may need what it does not.
 local function growth(request, item)
   local more = item.permits - item.lease.permits
-  local is_covered = more < 0 and not may_shrink(request, item.lease) and (request.hold or not is_fixed(item.object))
+  local is_covered = more < 0 and not may_shrink(request, item.lease) and (request.is_hold or not is_fixed(item.object))
   return is_covered and 0 or more
 end
 

@@ -17,7 +17,7 @@ function holds.let_go(hold, why)
   hold.object.changed = true
   if hold.state == 'active' then
     call('HDEL', hold.lease.key, 'hold')
-    hold.lease.hold, hold.ended = false, text(NOW)
+    hold.lease.is_hold, hold.ended = false, text(NOW)
     if not membership.settle(hold.lease) then
       record(hold.object, 'released', hold.holder, hold.token, '', why)
     end
@@ -69,9 +69,8 @@ local function is_out_of_turn(hold, request)
 end
 
 -- Returns what keeps a request from a hold: a code, and further fields for the reply. Nil if nothing does.
--- `request.hold` is the time at which its Job was run again, or 0.
 local function obstacle(hold, request)
-  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= request.hold
+  local needs_rerun = hold.state ~= 'active' and hold.seen and legacy.read_hold_score(hold.seen) >= request.rerun_at
   if needs_rerun and hold.state == 'superseded' then
     return SUPERSEDED
   elseif is_out_of_turn(hold, request) then
@@ -91,13 +90,13 @@ local function obstacle(hold, request)
   return nil
 end
 
--- Gives each item of a request its `hold`. Returns why the request cannot go on: a code, the object, and when to ask
--- again. The request then has `remarks` for the reply. An object with a window counts starts, and holds nothing.
+-- Gives each item of a request its `hold_record`. Returns why the request cannot go on: a code, the object, and when to
+-- ask again. An object with a window counts starts, and holds nothing.
 function holds.objection(request)
   for _, item in ipairs(request.items) do
     if not item.object.window then
-      item.hold = hold_records.load(item.object, request.holder)
-      local code, remarks = obstacle(item.hold, request)
+      item.hold_record = hold_records.load(item.object, request.holder)
+      local code, remarks = obstacle(item.hold_record, request)
       if code then
         request.remarks = remarks
         return code, item.object, code == PROBING and PROBE_WINDOW or nil
@@ -111,7 +110,7 @@ end
 function holds.lacking(request)
   local items = {}
   for _, item in ipairs(request.items) do
-    if not item.hold or item.hold.state ~= 'active' then
+    if not item.hold_record or item.hold_record.state ~= 'active' then
       items[#items + 1] = item
     end
   end
@@ -140,10 +139,10 @@ function holds.join(hold, request)
       hold.pods, hold.unlisted = nil, nil
     end
   end
-  if not lease.hold then
+  if not lease.is_hold then
     membership.share(lease)
     call('HSET', lease.key, 'hold', '1')
-    lease.hold = true
+    lease.is_hold = true
     membership.settle(lease)
   end
   hold.run = request.run
@@ -159,7 +158,8 @@ end
 function holds.of_pod(object, request)
   for _, holder in ipairs(call('ZCARD', holds_key()) > 0 and members(object.leases, 0, PAGE) or {}) do
     local lease = membership.read(object, holder)
-    if lease and lease.hold and membership.has_client(lease, member_name(request.pod, request.uid, request.node)) then
+    if lease and lease.is_hold
+      and membership.has_client(lease, member_name(request.pod, request.uid, request.node)) then
       return holder
     end
   end

@@ -28,10 +28,10 @@ local PARTS = {
 local function latch()
   local id = id_of(KEY)
   local object = {
-    id = id, meta = KEY, waiters = waiters_key(KEY), events = KEY .. ':events', parts = {}, fields = {},
+    id = id, meta = KEY, waiters_key = waiters_key(KEY), events = KEY .. ':events', parts = {}, fields = {},
     changed = false,
   }
-  local types = {waiters = 'zset', events = 'stream'}
+  local types = {waiters_key = 'zset', events = 'stream'}
   for i, part in ipairs(PARTS[string.match(id, '^%a+')] or {}) do
     object.parts[i] = KEY .. ':' .. part
     object[part] = object.parts[i]
@@ -123,7 +123,7 @@ local function look_again(object, moment, request)
   if left < 0 then
     return -1
   end
-  local rank = call('ZRANK', object.waiters, request) or 0
+  local rank = call('ZRANK', object.waiters_key, request) or 0
   return rank <= WATCHERS and left + 25 * rank or left + 250 + 10 * rank
 end
 
@@ -141,7 +141,7 @@ local function tell_progress(object, count, target, note)
     and NOW - number(object, 'progress') >= PROGRESS_INTERVAL then
     change(object, 'progress', text(NOW))
     change(object, 'shown', shown)
-    local first = call('ZRANGE', object.waiters, 0, 0)[1]
+    local first = call('ZRANGE', object.waiters_key, 0, 0)[1]
     tell(object, 'progress', object.state.cycle, count, target, note and (first or '-') .. ' ' .. note or first)
   end
 end

@@ -73,7 +73,7 @@ local function hide(object)
   end
   set(object, 'permits', limit and '0' or text(object.permits))
   set(object, 'limit', limit or nil)
-  object.limit, object.is_hidden, object.changed = limit, limit, true
+  object.limit, object.is_hidden, object.changed = limit, limit ~= false, true
   if object.keyed and not object.parent then
     keys.renew_version(object)
   end

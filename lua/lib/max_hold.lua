@@ -19,7 +19,7 @@ local function mark(object, holder)
   local lease = membership.read(object, holder)
   membership.set(lease, 'overdue', text(NOW))
   record(object, 'overdue', holder, lease.token, '', object.features.maxhold)
-  if lease.hold then
+  if lease.is_hold then
     holds.finish(hold_records.load(object, holder), 'MaxHoldExceeded')
   end
 end

@@ -31,7 +31,7 @@ function membership.read(object, holder)
   local member = not t[12] and member_name(pod, uid, t[10], t[11])
   return t[1] and {
     object = object, holder = holder, key = key, token = t[1], ttl = tonumber(t[2]), permits = tonumber(t[3]),
-    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], hold = t[13], slots = t[14],
+    claimed = t[4], request = t[5], pod = pod, uid = uid, client = t[11], is_hold = t[13] and true, slots = t[14],
     listed = t[15], adopted = t[16], only_client = member and client_of(member), only_member = not t[15] and member,
   } or nil
 end
@@ -165,7 +165,7 @@ end
 -- Lets a shared lease end with its last member, or one TTL from now if it belongs to a hold. Ends it and returns false
 -- if it has neither.
 function membership.settle(lease)
-  local floor = lease.hold and moment_after(lease.ttl) or 0
+  local floor = lease.is_hold and moment_after(lease.ttl) or 0
   local last, is_close = last_client(lease, floor)
   local moment = math.max(floor, last and last.ends or 0)
   if moment <= NOW then

@@ -33,7 +33,7 @@ local function read_request(id)
     id = id, holder = r[1], items = {}, priority = tonumber(r[3]), seq = tonumber(r[4]), since = tonumber(r[5]),
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
     look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
-    work = r[18] or '', format = r[19], competitor = r[20], hold = r[21], winner = r[22],
+    work = r[18] or '', format = r[19], competitor = r[20], is_hold = r[21] and true, winner = r[22],
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
