@@ -1,10 +1,6 @@
 -- Acquires permits of one object or several, all or nothing. The same call with the same request id keeps a waiter's
 -- place, confirms a grant made while it waited, or repeats the reply. A parked request is always queued first.
--- Of the options, `client` tells members in one pod or on one host apart; `work`, `time` and `final` are those of
--- `JobStamp` in values/members.py; with `hold`, the leases outlast the pod: see lib/holds, and `PodRole` for the
--- options that go with it. `installation` is that of lib/pod_notes.
--- `ended` has the clients that give way to this one, one on each line. A request for a `block` never shrinks a lease
--- that its client holds.
+-- The comment above `read_arguments` describes the arguments and the options.
 -- KEY: object
 -- ARGV: request holder mode priority ttl pod uid node permits (object permits)* (option value)*
 -- REPLY: code next_change_ms (token expires_in_ms)* (field value)*
@@ -78,6 +74,94 @@ local function read_pairs(request)
     is_named[item.id] = true
   end
 end
+
+-- The fields of `request`.
+--
+-- `read_arguments` makes the caller's request. `read_request` in lib/requests makes a stored request from the hash that
+-- `keep_request` has written for a waiter. Both last for one call. Where a function needs no fields, as with latches,
+-- its `request` is only the id. A moment is a number of milliseconds since 1970. A flag is true, or else false or nil.
+--
+-- Arguments that both kinds of request have.
+--   id             The text that the client has chosen for this attempt, or 'pod/<uid>' for a parked request.
+--   holder         The name under which the request holds and queues.
+--   items          A list with an `item` for each object, as described below. `decide_for_hold` narrows the list to the
+--                  objects that the hold lacks.
+--   priority       A number from -1000 to 1000. A higher priority goes first.
+--   ttl            The length of the leases in ms, or 0 for no end. Both -1 and -2 stand for the object's own TTL, but
+--                  -1 is refused if that TTL has no end.
+--   pod            The name of the pod. Outside pods it is '', or a slash and an outer holder.
+--   uid            The uid of the pod, or ''.
+--   node           The name of the pod's node, or ''.
+--   client         The text that tells members in one pod or on one host apart, or ''.
+--   is_hold        A flag: the request has the option `hold`, so its leases outlast the pod. The flag is stored only
+--                  for a request that has a `competitor`.
+--
+-- The place in the queues. A stored request always has these fields. In the caller's request they are nil, unless
+-- lib/enqueue gives the request a new place, or the place of another request, in this call.
+--   seq            The request's number in the sequence of the namespace.
+--   since          The moment at which the wait began.
+--   aged           The moment from which the request goes ahead of all priorities.
+--
+-- What competes at a mutex with `onConflict`. `ages.identify` completes these fields, and the first three are stored.
+--   time           The moment that says how new the work is, or 0 if that is unknown. It begins as the option `time`,
+--                  and without that option it is nil until `ages.identify` dates the request.
+--   work           The name of the Job, task or pod from the option `work`, or ''. It becomes the name of the hold that
+--                  the work belongs to, or the `work` of the request that this request follows.
+--   competitor     The name under which lib/competitors records the work, or '' if only the request competes. Nil or
+--                  false if the request has met no such mutex.
+--   own_work       The `work` as the arguments had it. Nil if the request has met no such mutex.
+--   final          The number 1 if a pod that has learnt of its loss does not compete again, or else nil. It is an
+--                  option, which only `read_pairs` sets.
+--
+-- Arguments that only the caller's request has. All but `mode` are options, which `read_pairs` sets or leaves nil.
+--   mode           'try' never queues. 'wait' queues even for a missing object, and 'must-exist' does not.
+--   installation   The ID of the installation whose webhook has marked the pod, as text: see lib/pod_notes.
+--   block          The text '1' if the request is for a block, which never shrinks a lease that its client holds.
+--   ended          The clients that give way to this client, as text with one on each line. The client sends the option
+--                  after the reply `held`, even if it is empty.
+--
+-- Options of a hold, which only the caller's request has. `read_pairs` sets them, and `decide_for_hold` adds the
+-- defaults. They are nil without `is_hold`. See `PodRole` in values/members.py.
+--   rerun_at       The moment at which `koncli rerun` made the pod's Job, or 0. It is the value of the option `hold`.
+--   run            The name of the run that the pod belongs to, or nil.
+--   step           The name that all attempts at the pod's work share, or ''.
+--   job            The name of the pod's Job, or ''.
+--   index          The pod's index in its Job, as text, or ''.
+--   parallelism    How many pods with this step and index may work at once. The default is 1.
+--
+-- What the call finds out about the caller's request. `read_arguments` sets the first four.
+--   member         The name under which the request is a member of its leases: see `member_name`.
+--   is_plain       A flag: the request names one object, and has no option that rules out the fast paths.
+--   is_known       A flag: an earlier call has stored the request.
+--   is_cancelled   A flag: the request was cancelled before this call.
+--   reserved       The id of the pod's parked request, if that was granted a start in a window, or else nil.
+--                  `use_reservation` sets it.
+--   missing        A list of the items for which the request waits because their objects do not exist. `step_aside`
+--                  sets it. Nil if all objects exist.
+--   predecessors   The other clients that hold the request's leases alone, as text with one on each line, or nil.
+--                  `keep_all` sets it for the reply `held`.
+--   remarks        A table of further fields for a reply that is no grant, or nil. `holds.objection` and `continue` set
+--                  it.
+--
+-- Fields that only a stored request has. `read_request` sets them from the hash.
+--   look           The moment at which the waiter will ask again by itself, or 0 if it has no such plan. Nil until
+--                  `note_look` has stored it.
+--   moves          How often a request for several objects has moved to other queues. Nil until lib/places moves it.
+--   followed       The text '1' once `follow` has put another request of the holder behind this request, or else false.
+--   format         The version of the stored format, as text. False if the client is too old to know slots.
+--   winner         The holder to which the request has lost at a mutex, or false. lib/conflicts stores it.
+--
+-- The fields of `item`. The items of a stored request have only the first two.
+--   id             The id of the object, as in 'semaphore/x'.
+--   permits        The number of permits that the request asks of the object.
+--   object         The opened object. `open_items` sets it.
+--   lease          The holder's live lease as `membership.read` returns it, or nil. `continue` sets it.
+--   is_overdue     A flag: the holder's lease has exceeded `maxHold`. `continue` sets it.
+--   hold_record    The table that `hold_records.load` returns. `holds.objection` sets it. Nil without `is_hold`, and
+--                  for an object with a window.
+--   is_new         A flag: the holder had no request waiting at the object. `wait_in_line` sets it.
+--   token          The token of the lease, as text. Nil until `grant_now` or `keep_all` sets it. A grant from the queue
+--                  has its tokens in CALLER_TOKENS instead.
 
 -- Returns the request as its arguments describe it, with the objects opened.
 local function read_arguments()

@@ -73,8 +73,7 @@ local function time_of_hold(request, items)
   return time
 end
 
--- Gives a request its `time`, its `work`, and the name of its `competitor`, which is empty if only the request
--- competes.
+-- Gives a request its `time`, its `work`, and the name of its `competitor`.
 function ages.identify(request)
   local items = ages.contested(request)
   if #items == 0 or request.competitor then

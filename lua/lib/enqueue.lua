@@ -199,7 +199,7 @@ local function await_creation(object)
   note_awaited(object)
 end
 
--- Returns the items for whose objects a request must be in the queue. `missing` are those that do not exist.
+-- Returns the items for whose objects a request must be in the queue.
 local function places_of(request, stored)
   if request.missing or #request.items == 1 then
     return request.missing or request.items

@@ -24,7 +24,53 @@ local PARTS = {
   gate = {},
 }
 
--- Opens the latch that the call is routed by, and reads its hash. Its other keys are fields named as they end.
+-- The fields of `object`, for a latch. lib/permits describes the object of the kinds that grant permits.
+--
+-- `latch` makes the table, which lasts for one call. A flag is true, or else false or nil. Code that serves both
+-- mechanisms knows a latch by its lack of `leases`.
+--
+-- Names. `latch` sets them, and they never change. All but `parts` are text.
+--   id             The kind and the name, as in 'barrier/x'. The id of a key is 'barrier/x/<key>'.
+--   meta           The Redis key of the latch's hash. The other Redis keys begin with this name.
+--   events         The Redis key of the stream with the latch's history.
+--   waiters_key    The Redis key of the sorted set of waiting requests, scored by the expiry of each heartbeat.
+--   parts          A list of the Redis keys that PARTS gives this kind. They are removed when an epoch ends.
+--
+-- The parts. Each is a Redis key that `latch` sets, and is nil for a kind that lacks the part.
+--   arrivals       A barrier's sorted set of the arrivals in the current cycle, scored by their times.
+--   cycles         A barrier's sorted set of attempts and cyclic arrivals, scored by the last cycle of each.
+--   members        A wait group's sorted set of the named members that are not done, scored by when they were added.
+--   finished       A wait group's sorted set of finished members, scored by their times, or by 0 if they do not count.
+--   coming         The sorted set of the participants that a barrier or a wait group expects: see lib/coming.
+--   called         The hash with the names of a barrier's or a wait group's participants, and the notes of lib/notes.
+--
+-- The state. `latch` sets these fields first. lib/latch_lifecycle clears the first three when a key ends with its
+-- parent.
+--   state          A table of all fields of the hash, as text under the names that docs/redis.md lists. It is empty if
+--                  the latch does not exist. `change` and `clear_fields` keep it up to date.
+--   epoch          The start of the latch's present life in microseconds, as text. False if the latch does not exist.
+--                  `begin_life` and `import` change it.
+--   fields         A table of the hash's fields that are still to be written, as text by name. `change` and `set` add a
+--                  field, and `save` writes and empties the table.
+--   changed        A flag: `finish` must announce the latch. `change` and `record` set it, as does a change of the
+--                  waiters or of the expected participants.
+--
+-- Keyed latches. All but `keyed` are nil unless the latch is a key. `keys.note_parent` sets the first three.
+--   key            The name of the key, as text.
+--   parent         The Redis key of the parent's hash.
+--   parent_id      The id of the parent.
+--   keyed          The text '<epoch>.<version of the spec>', or false if the hash has none. A key has the parent's
+--                  version that its spec was from when the call began. `latch` reads it, and lib/keys changes it.
+--   used           A flag: the call may create the key, and keeps it alive. `keys.follow` sets it.
+--   resumes        Always false or nil. `keys.follow` sets it for any key, but only keys with permits are delayed.
+--   kept           Always 0 or nil. `keys.follow` sets it for any key, but only keys with permits need it.
+--   is_relisted    A flag: the key has a new end, so the parent's lists need new TTLs. `key_lists.keep_until` sets it.
+--
+-- Caches. Each is nil until lib/participants needs it.
+--   rows_by_work   A table that lists, for each work, the counted rows that have a uid in place of the work's id.
+--   has_adopted    A flag: `participants.repeated` has looked up the work behind such uids in this call.
+
+-- Opens the latch that the call is routed by, and reads its hash.
 local function latch()
   local id = id_of(KEY)
   local object = {

@@ -1,5 +1,5 @@
 -- A paused object grants nothing. Its field `paused` is '<end> <since> <who paused it>', a line break and the reason.
--- A key is paused by its own pause and by that of its parent. The one that ends last is the object's `pause`.
+-- A key is paused by its own pause and by that of its parent.
 
 --@import journal: record
 --@export pauses

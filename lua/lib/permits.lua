@@ -241,6 +241,132 @@ local read_hash = plain.reader{
   'epoch', 'permits', 'ttl', 'token', 'extra', 'grants', 'expiries', 'calm', 'keyed', 'kept', 'wanted', 'shares',
 }
 
+-- The fields of `object`, for the kinds that grant permits. lib/latch describes the object of a latch.
+--
+-- `open` makes the table, which lasts for one call. Assigning to a field stores nothing in Redis. A moment is a number
+-- of milliseconds since 1970 on the server's clock, and math.huge means never. A flag is true, or else false or nil.
+-- "Unset" means nil or false, because Redis answers false for a missing value.
+--
+-- Names. All are text. `open` sets them, and they never change.
+--   id             The kind and the name, as in 'semaphore/x'. The id of a key is 'semaphore/x/<key>'.
+--   meta           The Redis key of the object's hash. The other Redis keys begin with this name.
+--   leases         The Redis key of the sorted set of holders, scored by the end of each lease.
+--   weights        The Redis key of the hash with the permits of each holder that has more than one.
+--   queue          The Redis key of the sorted set of waiting holders, in the order of service.
+--   ageing         The Redis key of the sorted set of waiting holders, scored by `request.aged`.
+--   waiting        The Redis key of the hash with the request id of each holder that waits or must confirm a grant.
+--   events         The Redis key of the stream with the object's history.
+--
+-- The spec. `open` reads these fields from the hash, and `lifecycle.write_spec` replaces them.
+--   permits        The number of permits, or 0 if the object does not exist. `limits.load` restores a hidden number.
+--                  `keys.follow` sets 0 for a key whose parent is deleted, or that must wait until `resumes`.
+--   ttl            The default length of a lease in ms. With 0, a lease has no end.
+--   window         For how many ms a start counts. Nil unless the object limits starts.
+--   cap            The number of permits that one namespace may use, `maxPerNamespace`. Nil without a cap.
+--   conflict       The `onConflict` of a mutex: 'Skip', 'KeepNewest' or 'Replace'. Nil if requests only queue.
+--   keyttl         For how many ms an unused key is kept. It means nothing unless the object is keyed.
+--   features       A table of the hash's fields that make the object special, as text by name: see lib/plain. Only the
+--                  fields of the spec are kept up to date during the call.
+--
+-- The state. `open` reads these fields from the hash, where a missing number counts as 0. lib/permit_lifecycle sets
+-- them when an epoch begins or ends, and permit_import restores `epoch`, `token` and `done`.
+--   epoch          The start of the object's present life in microseconds, as text. False if the object does not exist.
+--   token          The last fencing token, as a number. `describe_lease` raises it for each grant, and
+--                  `key_lists.make_room` raises a new key's token to the parent's token.
+--   extra          The number of permits in use beyond one per lease. `set_permits` and `drop_lease` change it.
+--   grants         The number of grants in this epoch. `describe_lease` counts them.
+--   expiries       The number of leases that have expired in this epoch. `end_lease` counts them.
+--   calm           The moment until which nobody waits and no lease expires, so that `open` can skip `look`. `look`
+--                  moves the moment ahead. `expect_end` moves it back, to 0 for a waiter.
+--   done           The moment at which a Once was completed, as text, or else false. once_complete sets it.
+--
+-- Keyed objects. The first four fields are nil unless the object is a key. `keys.note_parent` sets the first three.
+--   key            The name of the key, as text.
+--   parent         The Redis key of the parent's hash.
+--   parent_id      The id of the parent.
+--   inherited      A table with the parent's `version`, `features` and `paused`, and the `permits` that the parent
+--                  gives this key. `limits.load` sets it.
+--   keyed          The text '<epoch>.<version of the spec>', or false if the hash has none. A key has the parent's
+--                  version that its spec was from when the call began. `open` reads it, and lib/keys changes it.
+--   used           True if the call may create the key and keeps it alive. False if the call only acts on an existing
+--                  key. Nil if the call only mentions the key, or the object is no key. `keys.follow` sets it, and
+--                  `key_lists.want` and permit_heartbeat make it true.
+--   kept           The moment at which Redis forgets the key, or 0. `open` reads it, and `renew_ttls` moves it.
+--                  `keys.follow` sets 0 so that the parent's successor lists the key.
+--   wanted         The moment until which a request for several objects needs the key, or 0. `open` reads it, and
+--                  lib/key_lists changes it.
+--   resumes        The moment until which the key grants nothing, because Redis has lost leases. `keys.follow` sets it.
+--                  Unset unless that moment is ahead.
+--   span           The longest time in ms for which this call has given a lease of the key. Nil until `note_span` in
+--                  lib/leases sets it.
+--   has_new_parts  A flag: `weights` may be new in Redis, and so lack the key's TTL. `set_permits` sets it.
+--   is_relisted    A flag: the key has a new end, so the parent's lists need new TTLs. `key_lists.keep_until` sets it.
+--
+-- Pauses and slots. Each field is unset if the object has no such thing. `pauses.load` sets the first three.
+--   paused         The object's own pause as the hash has it, as text. This pause may have ended.
+--   own_pause      The object's own pause while it is in force: a table with the moment `ends` and the `stored` text.
+--   pause          The pause that counts, as such a table: the object's own or the parent's, whichever ends last.
+--   slots          A table with the names, the order and the pauses of the slots. `slots.load` makes it, and lib/slots
+--                  and lib/slot_pauses fill it in.
+--
+-- What is hidden from earlier releases. lib/limits sets these fields, and says why. They are unset if nothing is
+-- hidden.
+--   limit          The real number of permits as the hash has it, as text.
+--   is_hidden      A flag: the hash has 0 as `permits`, and the real number as `limit`. A new spec clears the flag.
+--   was_exposed    A flag: an earlier release has written `permits` since the number was hidden.
+--   narrowed       The text '<limit> <slots>' that was stored when paused slots were left out.
+--   is_narrowed    A flag: `narrowed` still matches the hash, so the spec was read from `alllimit` and `allslots`.
+--
+-- Shared namespaces. These fields matter only while the object has a `cap`.
+--   shares         A table with the permits that each namespace uses. Nil until `shares.load` makes it.
+--   queued         The namespaces that may have waiters, as text with a space before each. Unset if any namespace may
+--                  have waiters. lib/shares and lib/contenders set it.
+--
+-- The queue during this call.
+--   waiters        The number of entries in `waiting`, which includes unconfirmed grants. It is 0 until `look` counts
+--                  the entries. Each function that adds or removes an entry adjusts the number.
+--   head_before    The head of the queue when the object was opened, or false for an empty queue. `look` sets it, so it
+--                  is nil for a calm object.
+--   expiry_before  The moment of the first expiry when the object was opened. `look` sets it, so it is nil for a calm
+--                  object.
+--   promoted       A flag: the aged waiters have been moved ahead. `promote` sets it, and `enter_queue` clears it when
+--                  an aged request enters.
+--   offers         The number of grants that this call has made to blocked waiters. `note_offer` counts them from 0.
+--   skipped        The number of waiters that this call has dropped, or whose grant it has taken back. lib/requests and
+--                  lib/claims count them from 0.
+--   lapsed         A flag: a grant was not confirmed, so further waiters may be dead. `end_lease` and lib/claims set
+--                  it.
+--   undecided      The first moment at which an untaken message will prove that its waiter is gone, or math.huge. Nil
+--                  until `check_grants` has checked the grants.
+--   moment         The moment at which the object next changes by itself. `arm` in lib/finish sets it. Nil before that,
+--                  and if the queue is empty.
+--
+-- Caches. Each is filled when it is first needed.
+--   count          The number of leases. False until `in_use` or lib/shares counts them. `add_lease` and `drop_lease`
+--                  adjust the number, and lib/permit_lifecycle sets 0 when it clears the leases.
+--   ends           The moment at which the first lease ends. False until `next_expiry` reads it, and again after a
+--                  lease is renewed or ended.
+--   head           The holder at the head of the queue, or false for an empty queue. Nil until `head_of` reads it, and
+--                  again after the queue changes.
+--   terms          A table of the hash's fields that matter only to waiters. Nil until `terms_of` reads it, and again
+--                  after a new spec.
+--   ranks          A table with the ranks of the first waiting holders, from 0. Nil until permit_heartbeat reads it.
+--   newest         A table with the `time`, `work`, `holder` and `stops` of a mutex's newest request. Nil until
+--                  lib/newest reads or replaces it.
+--   oldest         A moment before which no lease was granted that can still become overdue. lib/max_hold sets it while
+--                  the object is opened. Nil if the object had no `maxHold` then.
+--   past_grants    A list of the grants in the history, with the `token` at which they were read. Nil until
+--                  lib/hold_records reads it.
+--
+-- What the end of the call must do.
+--   fields         A table of the hash's fields that are still to be written, as text by name. `set` adds a field, and
+--                  `save` writes and empties the table.
+--   changed        A flag: the object must be announced. `record` sets it, as does each change without an event.
+--   has_new_spec   A flag: the waiters must be checked against a new spec. `lifecycle.write_spec` sets it, and
+--                  `eject_all` clears it.
+--   is_new         A flag: the object did not exist before this call. `lifecycle.begin_epoch` sets it for lib/ejection.
+--   needs_review   A flag: `newest` has changed, so waiters may have lost. lib/conflicts sets and clears it.
+
 -- Opens an object and brings it up to date: expired leases end, and a key gets its parent's spec. No function reads an
 -- object in another way. For a calm object, only its hash is read. `use` is that of `keys.follow`.
 local function open(id, meta, use)

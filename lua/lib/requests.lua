@@ -21,7 +21,7 @@ local function order_of(request)
   return text(band * BAND + request.seq)
 end
 
--- Returns a request from its hash, or nil if it is forgotten.
+-- Returns a request from its hash, or nil if it is forgotten. permit_acquire describes the fields of a request.
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
     'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format',

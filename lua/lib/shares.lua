@@ -1,7 +1,6 @@
 -- The permits that each namespace uses of an object with a `cap`, its maxPerNamespace. The object's hash has the sums
 -- in `shares`, and the namespaces that may have waiters in `queued`, each behind a stamp. Functions of earlier releases
--- change leases and queue, but not these fields. The stamp shows that, and leases or queue are read again. During a
--- call, an object with a cap has the sums in `shares`.
+-- change leases and queue, but not these fields. The stamp shows that, and leases or queue are read again.
 
 --@import journal: set
 --@import names: namespace_of
