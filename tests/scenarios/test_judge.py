@@ -1,16 +1,18 @@
 """The judge of `make scenarios` is independent of Konductor, and excuses only what is known."""
 
 import re
+from subprocess import CompletedProcess
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from tests.deploy.rendering import ROOT
-from tests.e2e.scenarios import known_faults
-from tests.e2e.scenarios.causes import Planted, beside_losers
+from tests.e2e.scenarios import known_faults, repairs
+from tests.e2e.scenarios.causes import Planted, _of_step, beside_losers
 from tests.e2e.scenarios.metrics import alerts_met
 from tests.e2e.scenarios.scenario import Scenario, parse
-from tests.e2e.scenarios.timeline import Deleted, Finding, Rest, Submission, Superseded, Timeline
+from tests.e2e.scenarios.timeline import Deleted, Finding, Rest, Revoked, Submission, Superseded, Timeline
 from tests.e2e.scenarios.verdicts import Verdict
 
 SOURCE = "".join(path.read_text() for path in (ROOT / "tests/e2e/scenarios").glob("*.py"))
@@ -20,10 +22,13 @@ def test_it_imports_nothing_of_konductor():
     assert re.findall(r"^ *(?:from|import) (?:konductor|koncli).*", SOURCE, re.MULTILINE) == []
 
 
-def test_its_exceptions_quote_guarantees_that_exist():
-    quoted = set(re.findall(r'Guarantee "(.+?)"', SOURCE))
-    assert quoted
-    assert quoted <= set(re.findall(r"^#+ (.*)", (ROOT / "docs/guarantees.md").read_text(), re.MULTILINE))
+def test_each_allowance_quotes_words_that_its_guarantee_has():
+    page = re.sub(r"\[(.+?)\]\(.+?\)", r"\1", (ROOT / "docs/guarantees.md").read_text())
+    sections = (section.partition("\n") for section in re.split(r"\n#+ ", page))
+    guarantees = {heading: " ".join(text.split()) for heading, _, text in sections}
+    quotes = re.findall(r'Guarantee "(.+?)": "(.+?)"', re.sub(r"\n *# ", " ", SOURCE))
+    assert len(quotes) == SOURCE.count('Guarantee "') > 0
+    assert [words for heading, words in quotes if words not in guarantees[heading]] == []
 
 
 def test_the_example_of_a_known_fault_has_the_values_that_it_needs():
@@ -38,7 +43,7 @@ def test_the_example_of_a_known_fault_has_the_values_that_it_needs():
         ("hold=job", ["odd"], "expected failure (oddity)"),
         ("hold=none", ["odd"], "FAILED (odd)"),
         ("hold=job", ["odd", "other"], "FAILED (other)"),
-        ("hold=barrier", [], "FAILED (no oddity: if that is repaired, remove it from known_faults.py)"),
+        ("hold=barrier", [], "FAILED (no oddity: if that is fixed, move its example to REPAIRED)"),
     ],
 )
 def test_a_known_fault_excuses_its_own_findings_and_must_show_in_its_example(monkeypatch, values, checks, verdict):
@@ -85,3 +90,26 @@ def test_a_deleted_waiter_may_need_action_unless_it_has_lost(was_queued, has_los
 )
 def test_an_alert_counts_as_soon_as_its_condition_is_met(metric, values, alerts):
     assert alerts_met([{metric + '{namespace="a",name="b"}': value} for value in values]) == alerts
+
+
+@pytest.mark.parametrize(
+    "hold, revoked, kind",
+    [("job", "test", "lost-hold"), ("job", "deploy", "failure"), ("barrier", "deploy", "lost-hold")],
+)
+def test_a_refused_job_has_lost_its_hold_only_if_a_pod_of_that_hold_has_lost_its_lease(hold, revoked, kind):
+    refused = {"initContainerStatuses": [{"state": {"terminated": {"exitCode": 6}}}]}
+    stage = SimpleNamespace(
+        scenario=Scenario(parse(f"hold={hold} event=lease-lost")),
+        timeline=Timeline(),
+        work=SimpleNamespace(outcome=lambda _: "failed"),
+        pods_of=lambda *_, **__: [{"metadata": {"name": "test"}, "status": refused}],
+    )
+    stage.timeline.add(Revoked({revoked}))
+    assert [plant.kind for plant in _of_step(stage, Submission(stage.scenario.test, "uid"))] == [kind]
+
+
+async def test_a_repair_that_is_refused_is_a_finding_whatever_its_hint_offers():
+    hint = "delete the Job, run koncli rerun barrier/tested/v2 --from-start"
+    stage = SimpleNamespace(record=Mock(), execute=AsyncMock(return_value=CompletedProcess([], 4, "", hint)))
+    finding = await repairs.execute(stage, {"text": "run it again", "command": "koncli rerun job/test-v2"})
+    assert (finding.check, stage.execute.await_count) == ("repair-refused", 1)

@@ -17,7 +17,7 @@ class Story:
         self.facts += [getattr(self, verb)(*words) for verb, *words in map(str.split, text.split(";"))]
 
     def create(self, name, by_repair=""):
-        self.jobs[name] = timeline.Submission(self.steps[name], name, bool(by_repair))
+        self.jobs[name] = timeline.Submission(self.steps[name], name, bool(by_repair), is_copy=by_repair == "rerun")
         return self.jobs[name]
 
     def admit(self, name):
@@ -26,7 +26,7 @@ class Story:
     def start(self, pod, slots=""):
         name, _, number = pod.partition(".")
         index = number[:1] if self.scenario["work"] == "indexed" else "-"
-        self.apps[pod] = timeline.Attempt(self.jobs[name], pod, index, tuple(slots))
+        self.apps[pod] = timeline.Attempt(self.jobs[name], pod, index, tuple(slots), token=name)
         return self.apps[pod]
 
     def end(self, pod, code=0):
@@ -53,6 +53,15 @@ class Story:
     def change(self):
         return timeline.SpecChanged(self.scenario.traits.changed_spec)
 
+    def pause(self, *holders):
+        return timeline.Rest(is_paused=True, tokens=set(holders))
+
+    def pause_slot(self, slot, *holders):
+        return timeline.Rest(paused_slots={slot}, tokens=set(holders))
+
+    def resume(self):
+        return timeline.Resumed()
+
     def reset(self):
         return timeline.Reset()
 
@@ -61,6 +70,8 @@ class Story:
         return timeline.Rest(
             opened={word for word in words if "/" in word},
             queued=[self.jobs[word] for word in words if word in self.jobs],
+            requesting={self.jobs[word] for word in words if word in self.jobs},
+            is_paused="paused" in words,
             counted={deploy: words.count("counted")},
             granted={deploy: words.count("granted")},
             over={deploy} if "over" in words else set(),
@@ -102,6 +113,15 @@ OPEN = "barrier/deployed/v2"
             f"{DEPLOY}; {TEST}; rest barrier/tested/v2; start deploy; start test",
             "limit-exceeded-after-hold",
         ),
+        ("", "pause; start deploy", "granted-in-pause"),
+        ("", "pause; rest; start deploy", "granted-in-pause"),
+        ("", "pause; pause deploy; start deploy", "granted-in-pause"),
+        ("", "pause; resume; start deploy", ""),
+        ("", "pause deploy; start deploy", ""),
+        ("", "start deploy; pause deploy; end deploy; start v3", "granted-in-pause"),
+        ("lock=slots", "pause_slot a; start deploy b", ""),
+        ("lock=slots", "pause_slot a deploy; start deploy a", ""),
+        ("lock=slots", "pause_slot b; start v3 ab", "granted-in-pause"),
         # rule 2
         ("", f"{FAILURE}; start test; rest over", "early-barrier"),
         ("", f"start deploy; rest granted {OPEN}", "early-barrier"),
@@ -151,6 +171,25 @@ OPEN = "barrier/deployed/v2"
         ("lock=KeepNewest work=tool hold=barrier", "admit test; supersede v3", "newest-dropped"),
         ("lock=KeepNewest", f"{RIVAL}; start deploy", "older-runs-last"),
         ("lock=KeepNewest", f"{RIVAL}; create deploy; start deploy", ""),
+        ("lock=KeepNewest", f"{FAILURE}; {RIVAL}; create deploy again; start deploy.2", ""),
+        ("lock=KeepNewest", f"{FAILURE}; {RIVAL}; create deploy again; supersede deploy", "newest-dropped"),
+        ("lock=KeepNewest", f"{FAILURE}; {RIVAL}; create deploy rerun; supersede deploy", ""),
+        ("lock=KeepNewest", f"{FAILURE}; {RIVAL}; create deploy rerun; start deploy.2", "older-runs-last"),
+        ("lock=KeepNewest", f"{RIVAL}; create deploy rerun; create deploy rerun; start deploy", "older-runs-last"),
+        ("lock=KeepNewest", f"{FAILURE}; create deploy rerun; supersede v3", "newest-dropped"),
+        ("lock=Replace hold=barrier", f"{FAILURE}; {RIVAL}; create deploy rerun; start deploy.2", "older-runs-last"),
+        ("lock=KeepNewest work=tool", f"{FAILURE}; {RIVAL}; create deploy; start deploy.2", "older-runs-last"),
+        (
+            "lock=KeepNewest work=tool",
+            f"rest deploy; {RIVAL}; create deploy; admit deploy; {DEPLOY}",
+            "older-runs-last",
+        ),
+        ("lock=KeepNewest work=tool", f"{RIVAL}; create deploy; start deploy", ""),  # its first try has never asked
+        ("lock=KeepNewest work=tool", f"{FAILURE}; {RIVAL}; reset; create deploy; start deploy.2", ""),
+        ("lock=KeepNewest work=tool", "start v3; end v3 1; create v3; supersede v3", "newest-dropped"),
+        ("lock=Replace", f"{FAILURE}; create deploy rerun; start deploy.2; rest v3; end deploy.2", "older-goes-on"),
+        ("lock=Replace", "start deploy; rest paused v3; end deploy", ""),
+        ("lock=Replace", "start deploy; rest paused v3; resume; rest v3; end deploy", "older-goes-on"),
         ("lock=Skip", "supersede deploy; supersede test; supersede v3", "newest-dropped"),
         ("lock=Replace", "start deploy; rest v3; end deploy", "older-goes-on"),
         ("lock=Replace", "start deploy; term deploy; rest v3; end deploy 143", ""),

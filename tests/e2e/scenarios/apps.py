@@ -31,8 +31,8 @@ class Apps:
         stage, scenario = self._stage, self._stage.scenario
         attempt = next((known for known in self._numbers if self._numbers[known] == number), None)
         match words:
-            case ["start", pod, submission, index, *slots]:
-                attempt = Attempt(stage.submissions[submission], pod, index, tuple(slots))
+            case ["start", pod, submission, index, token, *slots]:
+                attempt = Attempt(stage.submissions[submission], pod, index, tuple(slots), token)
                 self._numbers[attempt] = number
                 if attempt.step == scenario.chosen and scenario["app"] == "hangs" and not self.is_fixed:
                     self.hanging.add(attempt)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from tests.e2e.scenarios import pods
 from tests.e2e.scenarios.steps import RUN
-from tests.e2e.scenarios.timeline import Deleted, Ended, Rest, Revoked, Superseded
+from tests.e2e.scenarios.timeline import Deleted, Ended, Overdue, Rest, Revoked, Superseded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -48,13 +48,12 @@ def vanished(stage: Stage) -> list[Submission]:
 
 
 def has_traceable_wait(stage: Stage) -> bool:
-    """Tell whether a pod waits in a way that Konductor can follow to an app.
-
-    Guarantee "Stalled waits produce Events and alerts": it reports waits, and not work for which nothing waits.
-    """
+    """Tell whether a pod waits in a way that Konductor can follow to an app."""
+    # Guarantee "Stalled waits produce Events and alerts": "Work for which nothing waits is not reported as stalled."
     scenario = stage.scenario
     waiting = {stage.step_of(pod) for pod in stage.living_pods() if pods.is_waiting(pod)}
-    # Guarantee "Keys are independent": a gate only reads a key, so no key exists that could list its participants.
+    # Guarantee "Keys are independent": "The first use creates a key; reading does not."
+    # A gate only reads, so no key exists that could list the participants.
     if scenario.has_gate_on_barrier and scenario.deploy.arrives_at not in stage.phases():
         waiting.discard(scenario.test)
     return bool(waiting)
@@ -92,12 +91,15 @@ def planted(stage: Stage, lock: Document) -> Iterator[Planted]:
     for submission in filter(None, map(stage.latest, (scenario.deploy, scenario.test))):
         if RUN not in superseded and not stage.is_given_up and submission.step not in stage.set_aside:
             yield from _of_step(stage, submission)
+    yield from _of_rivals(stage)
     if lacks_room(stage):
         yield Planted("room", "(?i)deadlock|schedul|quota")
 
 
 def beside_losers(stage: Stage) -> Iterator[Planted]:
     """Yield the real failures of a run whose hold or other step is superseded. They may still need action."""
+    # Guarantee "Stalled waits produce Events and alerts": "A barrier or wait group that cannot open gets an Event
+    # naming the Jobs that have failed, were deleted, or are complete without their arrivals."
     scenario = stage.scenario
     losers, deleted_waiters, rest = set(), set(), Rest()
     for fact in stage.timeline.facts:
@@ -115,6 +117,26 @@ def beside_losers(stage: Stage) -> Iterator[Planted]:
         yield Planted("failure", rf"^(?![^;]*[sS]uperseded).*{submission.step.name}", (*_FAILED, "retry"))
 
 
+def _of_rivals(stage: Stage) -> Iterator[Planted]:
+    """Yield what has hit the other runs: a `maxHold` while they shared the lock, or a deletion that explain advised."""
+    overdue = {pod for fact in stage.timeline.of(Overdue) for pod in fact.pods}
+    deleted = {fact.submission.step for fact in stage.timeline.of(Deleted)}
+    for step, submission in stage.current.items():
+        if step.run in {RUN, *superseded_runs(stage)} or step in stage.set_aside:
+            continue
+        if overdue.intersection(map(pods.name, stage.pods_of(submission, gone_too=True))):
+            yield from _of_step(stage, submission)
+        elif step in deleted and stage.phases().get(step.arrives_at) == "Failed":
+            yield Planted("deletion", f"{step.name}|{step.arrives_at}", _FAILED)
+
+
+def _has_lost_hold(stage: Stage, submission: Submission) -> bool:
+    revoked = {pod for fact in stage.timeline.of(Revoked) for pod in fact.pods}
+    if stage.scenario["hold"] == "job":
+        return any(pods.name(pod) in revoked for pod in stage.pods_of(submission, gone_too=True))
+    return stage.scenario["hold"] == "barrier" and bool(revoked)
+
+
 def _of_step(stage: Stage, submission: Submission) -> Iterator[Planted]:
     scenario, name, outcome = stage.scenario, submission.step.name, stage.work.outcome(submission)
     ends = [end for end in stage.timeline.of(Ended) if end.attempt.submission is submission]
@@ -122,7 +144,7 @@ def _of_step(stage: Stage, submission: Submission) -> Iterator[Planted]:
     is_refused = any(map(pods.refusal, stage.pods_of(submission, gone_too=True)))
     if outcome == "deleted":
         yield Planted("deletion", name, _FAILED)
-    elif outcome == "failed" and is_refused and scenario["hold"] != "none" and stage.timeline.of(Revoked):
+    elif outcome == "failed" and is_refused and _has_lost_hold(stage, submission):
         yield Planted("lost-hold", scenario.lock)
     elif outcome == "failed" and (is_interrupted or not scenario.traits.is_healthy):
         yield Planted("failure", name, _FAILED)

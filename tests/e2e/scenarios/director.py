@@ -10,7 +10,7 @@ from tests.e2e.scenarios import causes
 from tests.e2e.scenarios.events import NoTargetError
 from tests.e2e.scenarios.metrics import alerts_met
 from tests.e2e.scenarios.on_call import STALL, OnCall
-from tests.e2e.scenarios.rest import settle
+from tests.e2e.scenarios.rest import DeadEndError, settle
 from tests.e2e.scenarios.steps import RUN
 from tests.e2e.scenarios.timeline import Finding, Superseded
 
@@ -36,6 +36,12 @@ class Director:
         self.has_missed_event = False
 
     async def play(self) -> None:
+        try:
+            await self._play()
+        except DeadEndError as error:
+            self._stage.timeline.add(error.finding)
+
+    async def _play(self) -> None:
         await self._plant()
         if not await self._finish():
             return
@@ -159,5 +165,7 @@ class Director:
             assert any(self._scrapes), "the controller has no metrics of this scenario"
             check = "alert-after-superseded" if stage.timeline.of(Superseded) else "alert"
             for alert in await asyncio.to_thread(alerts_met, self._scrapes):
+                # Guarantee "Stalled waits produce Events and alerts": "Each alert fires in its incident"
+                # A waiter that has the room of a hold's next pod is the incident of this alert.
                 if alert != "KonductorDeadlock" or not self._has_deadlocked:
                     stage.timeline.add(Finding(6, check, f"a healthy scenario has met the condition of {alert}"))

@@ -124,14 +124,13 @@ async def pause_slot(stage: Stage) -> None:
 
 
 async def exceed_max_hold(stage: Stage) -> None:
-    """Let the step, and nothing after it, hold the lock for longer than its `maxHold`."""
+    """Let all present holders, and none after them, keep the lock for longer than its `maxHold`."""
 
     async def limit(max_hold: str) -> None:
         spec = {"spec": {"maxHold": max_hold}}
         await stage.host_api.request("PATCH", stage.scenario.traits.lock_kind, "staging", spec)
 
-    name, lease = await _lease_of_target(stage)
-    overdue = pods.named_in([lease])
+    overdue = pods.named_in((await stage.locks())[0]["holders"])
     hung = {attempt for attempt in stage.apps.working if attempt.pod in overdue}
     if not hung:
         raise NoTargetError
@@ -139,7 +138,8 @@ async def exceed_max_hold(stage: Stage) -> None:
     stage.record(Overdue(overdue))
     await limit(f"{MAX_HOLD}s")
     if not await stage.until(lambda: hung <= stage.apps.signalled):
-        stage.record(Finding(1, "not-stopped", f"maxHold has not stopped {name}"))
+        for attempt in hung - stage.apps.signalled:
+            stage.record(Finding(1, "not-stopped", f"maxHold has not stopped {attempt.pod}"))
     await limit("2h")
 
 

@@ -79,15 +79,10 @@ class OnCall:
         if not planted:
             return Finding(4, "stuck", "the scenario does not finish, and nothing that was planted is in the way")
         named = {plant.kind for plant in planted if plant in self._unnamed or any(map(plant.is_named_by, explained))}
-        # Kubernetes refuses a pod without a Job to its tool alone, and keeps no trace of that for Konductor.
-        is_refused_task = (stage.scenario["work"], stage.scenario["room"]) == ("tool", "quota")
-        if is_refused_task and planted[0].kind == "room" and causes.has_waiter_in_the_way(stage):
-            stage.record(_shown(explained) + "\nuser reads the quota's refusal in the tool, and raises the quota")
-            await repairs.raise_quota(stage)
-            return None
         if named and _repairs(explained):
             return await self._repair(explained, named, lacks_room=planted[-1].kind == "room")
-        # Guarantee "Older work never displaces newer": failed work that a newer run has outdated cannot be repaired.
+        # Guarantee "Older work never displaces newer": "work that is older than the newest request gets no new grant"
+        # So failed work that a newer run has outdated cannot be repaired.
         if (
             named
             and causes.is_outdated(stage)
@@ -104,7 +99,8 @@ class OnCall:
             stage.apps.fix()
             stage.apps.hanging.clear()
             return None
-        # Guarantee "The controller restores lost data": the failures of deleted work are not restored.
+        # Guarantee "The controller restores lost data": "The reported failures of deleted Jobs and pods may be lost
+        # too."
         if self.forgotten.intersection(causes.vanished(stage)):
             stage.record(_shown(explained) + "\nuser starts the work again that Redis has forgotten")
             stage.apps.fix()

@@ -21,8 +21,9 @@ LABEL: Final = "konductor-scenarios"
 APP: Final = """\
 exec 3<>/dev/tcp/$RECORDER/7000
 slots=`cat /var/run/konductor/grants/*/slot 2>/dev/null`
+token=`cat /var/run/konductor/grants/*staging/{,eu/}token 2>/dev/null`
 trap 'echo term >&3' TERM
-echo start $SCENARIO $POD $JOB$TASK ${JOB_COMPLETION_INDEX:--} $slots >&3
+echo start $SCENARIO $POD $JOB$TASK ${JOB_COMPLETION_INDEX:--} ${token:--} $slots >&3
 until read -r code <&3; do [ $? -gt 128 ] || exit 1; done
 echo end $code >&3
 exit $code

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from tests.e2e.scenarios.causes import is_outdated, superseded_runs, vanished
 from tests.e2e.scenarios.steps import RUN
-from tests.e2e.scenarios.timeline import Finding, Interference
+from tests.e2e.scenarios.timeline import Finding, Interference, Resumed
 
 if TYPE_CHECKING:
     from subprocess import CompletedProcess
@@ -71,30 +71,23 @@ async def bring_back(stage: Stage, lock: Document) -> None:
         del stage.set_aside[step]
         stage.record(f"user brings {step.name} back")
         if stage.scenario["work"] == "tool":
-            if stage.phases().get(step.arrives_at) == "Failed":  # by the deletion
-                await stage.koncli("reopen", step.arrives_at)
             await stage.work.submit(step, by_repair=True)
         else:
             await stage.api.request("PATCH", "Job", step.name, {"spec": {"suspend": False}})
 
 
 async def _run(stage: Stage, command: str) -> CompletedProcess:
-    """Run a command. Where only the pipeline orders the steps, rerun cannot, and the user follows its hint."""
-    scenario = stage.scenario
+    """Run the commands of a line until one fails, and return the result of the last."""
     for part in command.split(" && "):
+        match part.split():
+            case ["koncli", _, "resume", *_]:
+                stage.record(Resumed())  # before the command, because a waiter may start before it returns
         if (done := await stage.execute(part)).returncode:
             break
-    hint = re.search(r"delete the Job, run (koncli rerun \S+ --from-start)", done.stderr)
-    if hint and (scenario["created"], scenario["behind"]) == ("in-turn", "nothing"):
-        await stage.work.delete(stage.current.pop(scenario.test))
-        done = await stage.execute(f"{hint[1]} -n {stage.namespace}")
-        # The hint says to apply the deleted Job in its turn. Until then, rerun may report it as missing.
-        if done.returncode == 2 and f"not repaired yet: job/{scenario.test.name} has failed and was" in done.stderr:
-            done.returncode = 0
     return done
 
 
-async def raise_quota(stage: Stage, _advice: re.Match | None = None) -> None:
+async def _raise_quota(stage: Stage, _advice: re.Match) -> None:
     await stage.api.request("PATCH", "ResourceQuota", "room", {"spec": {"hard": None}})
 
 
@@ -109,7 +102,7 @@ IN_WORDS: Final = {
     r"start all tasks of the run again": _start_all_tasks,
     r"start the work that is missing|create job/": start_missing,
     r"end the Jobs that still wait for it": _end_superseded,
-    r"raise the quota": raise_quota,
+    r"raise the quota": _raise_quota,
     r"create what the pod lacks": _push_image,
 }
 """The advice that a user can follow although no command does it."""
@@ -120,12 +113,7 @@ async def execute(stage: Stage, repair: Document) -> Finding | None:
     stage.record(Interference(f"follows the advice: {repair['text']}"))
     if command := repair.get("command"):
         done = await _run(stage, command)
-        # Rerun does its part, and exits with 2 while a deleted Job is missing. The advice must go on with that Job.
-        missing = re.search(r"not repaired yet: (job/\S+) has failed and was deleted", done.stderr)
-        is_half_done = (
-            done.returncode == 2 and missing and f"then apply the manifest of {missing[1]} " in repair["text"]
-        )
-        if (done.returncode and not is_half_done) or "nothing to do" in done.stderr:
+        if done.returncode or "nothing to do" in done.stderr:
             said = " ".join(f"{done.stdout} {done.stderr}".split())
             return Finding(5, "repair-refused", f"`{command}` exits with {done.returncode}: {said}")
         if until := re.search(r"when the hold (\S+) has ended", repair["text"]):

@@ -11,7 +11,7 @@ from tests.e2e.generated_jobs import jobs
 from tests.e2e.scenarios import pods
 from tests.e2e.scenarios.manifests import MISSING_IMAGE
 from tests.e2e.scenarios.steps import RUN
-from tests.e2e.scenarios.timeline import Rest, Superseded
+from tests.e2e.scenarios.timeline import Finding, Rest, Superseded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,6 +25,13 @@ QUIET: Final = 1.1
 BUSY_MOST: Final = 10
 USUAL_GRACE: Final = 30
 """Seconds of Kubernetes' default grace period. The pods here have a longer one, so that their apps can linger."""
+
+
+class DeadEndError(Exception):
+    """The scenario cannot go on after this finding."""
+
+    def __init__(self, finding: Finding) -> None:
+        self.finding = finding
 
 
 class Motion(NamedTuple):
@@ -78,11 +85,11 @@ async def settle(stage: Stage) -> None:
         stage.has_moving_pods = any(motion.needs_cpu for motion in motions)
         await _hurry(stage)
         if quiet > USUAL_GRACE:
-            await _end_grace(stage)
+            _check_keepers(stage)
         await asyncio.sleep(pause)
     stage.has_moving_pods = False
     await _note_stuck(stage, motions, quiet)
-    rest = _snapshot(stage, locks[0])
+    rest = _snapshot(stage, locks)
     if rest != stage.timeline.facts[-1]:
         stage.timeline.add(rest)
 
@@ -155,11 +162,11 @@ async def _supply_image(stage: Stage) -> None:
             await stage.api.request("PATCH", "Pod", pods.name(pod), patch)
 
 
-async def _end_grace(stage: Stage) -> None:
-    """Stand in for the kubelet's SIGKILL. See "Limitations": a keeper misses a SIGTERM during Python's start."""
+def _check_keepers(stage: Stage) -> None:
+    """Raise `DeadEndError` if a keeper has missed its SIGTERM. Its pod would stay for the whole grace period."""
     for pod in filter(pods.was_deleted_at_keeper_start, stage.living_pods()):
-        stage.record(f"the grace period of {pods.name(pod)} ends: {pods.states(pod)}")
-        await stage.api.request("DELETE", "Pod", pods.name(pod), {"gracePeriodSeconds": 0})
+        text = f"{pods.name(pod)} was deleted while its keeper started, and does not stop: {pods.states(pod)}"
+        raise DeadEndError(Finding(4, "keeper-ignores-term", text))
 
 
 async def _hurry(stage: Stage) -> None:
@@ -191,9 +198,14 @@ def _submission_of(stage: Stage, holder: str) -> Submission:
     raise AssertionError(f"no work of this scenario holds as {holder}")
 
 
-def _snapshot(stage: Stage, lock: Document) -> Rest:
+def _snapshot(stage: Stage, locks: list[Document]) -> Rest:
+    lock = locks[0]
     rest = Rest(opened={latch for latch, phase in stage.phases().items() if phase == "Open"})
     rest.is_paused = bool(lock.get("pauses"))
+    rest.paused_slots = {pause["slot"] for pause in lock.get("pausedSlots", ())}
+    rest.tokens = {str(lease["token"]) for lease in lock["holders"]}
+    requests = [request for status in locks for request in status["holders"] + status["waiters"]]
+    rest.requesting = {_submission_of(stage, pod) for pod in pods.named_in(requests)}
     rest.holders = [lease["holder"] for lease in lock["holders"]]
     rest.queued = [_submission_of(stage, waiter.get("pod") or waiter["holder"]) for waiter in lock["waiters"]]
     for submission in stage.submissions.values():

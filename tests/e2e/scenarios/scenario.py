@@ -56,7 +56,7 @@ class Scenario:
     def retries(self, step: Step) -> int:
         if step == self.chosen:
             return max(1, self.traits.retries)
-        return 0
+        return self.traits.retries_of_others
 
     def is_large(self, step: Step) -> bool:
         """Tell whether the step's pods compete for the room that only one pod has."""

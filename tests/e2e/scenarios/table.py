@@ -40,6 +40,8 @@ class Traits:
     """How often the app of the chosen step fails."""
     retries: int = 0
     """What that step needs to get over what is planted."""
+    retries_of_others: int = 0
+    """What the other steps need, if the event hits all holders of the lock."""
     on_term: int | None = 143
     """The exit code on TERM. With None, the app works on until all else has reacted."""
     is_healthy: bool = True
@@ -62,10 +64,7 @@ _JOBS: Final = {"work": ["one-pod", "parallel", "indexed"]}
 _TWO_PODS: Final = {"completions": 2, "parallelism": 2}
 _ENDS_AT_7: Final = {"rules": [{"action": "FailJob", "onExitCodes": {"operator": "In", "values": [7]}}]}
 _IN_ORDER: Final = {"behind": ["barrier", "gate"]}
-_HOLDS_ALONE: Final = {
-    "lock": ["Queue", "Skip", "KeepNewest", "Replace", "rwmutex"],
-    "app": ["succeeds", "fails-once", "fails", "hangs"],
-}
+_APP_STARTS: Final = {"app": ["succeeds", "fails-once", "fails", "hangs"]}
 _KEEPS_RETRYING: Final = {
     "work": ["tool"],
     "restart": ["Never"],
@@ -157,7 +156,9 @@ TABLE: Final = {
         "paused-first": Value(before=events.pause),
         "paused": Value(during=events.pause),
         "slot-paused": Value(during=events.pause_slot, needs={"lock": ["slots"], "keyed": ["no"]}),
-        "max-hold": Value(during=events.exceed_max_hold, retries=1, is_healthy=False, needs=_HOLDS_ALONE),
+        "max-hold": Value(
+            during=events.exceed_max_hold, retries=1, retries_of_others=1, is_healthy=False, needs=_APP_STARTS
+        ),
         "spec-changed": Value(during=events.change_spec),
         "lock-replaced": Value(during=events.replace_lock),
         "lease-lost": Value(during=events.revoke_lease, retries=1, is_healthy=False),

@@ -28,6 +28,8 @@ class Submission:
     step: Step
     id: str
     by_repair: bool = False
+    is_copy: bool = False
+    """`koncli rerun` has made this Job from an earlier one. The user creates all other work from its manifest."""
 
     def __str__(self) -> str:
         return f"{self.step.name} is created{' by a repair' if self.by_repair else ''}"
@@ -51,6 +53,7 @@ class Attempt:
     pod: str
     index: str = "-"
     slots: tuple[str, ...] = ()
+    token: str = ""
 
     @property
     def step(self) -> Step:
@@ -138,6 +141,12 @@ class SpecChanged:
 
 
 @dataclass
+class Resumed:
+    def __str__(self) -> str:
+        return "user ends the pause"
+
+
+@dataclass
 class Reset:
     def __str__(self) -> str:
         return "user has reset the lock, and what the run opens"
@@ -157,7 +166,12 @@ class Rest:
 
     opened: set[str] = field(default_factory=set)
     is_paused: bool = False
+    paused_slots: set[str] = field(default_factory=set)
     holders: list[str] = field(default_factory=list)
+    tokens: set[str] = field(default_factory=set)
+    """The fencing tokens of the holders."""
+    requesting: set[Submission] = field(default_factory=set)
+    """The work whose pods hold or wait for the lock, also in the queue of mutex/schema."""
     queued: list[Submission] = field(default_factory=list)
     counted: dict[Submission, int] = field(default_factory=dict)
     """The pods that each Job's status counts as succeeded."""

@@ -47,7 +47,7 @@ class Verdict:
         if self.unexpected:
             return f"FAILED ({', '.join(sorted({finding.check for finding in self.unexpected}))})"
         if self.missing_faults:
-            return f"FAILED (no {', '.join(self.missing_faults)}: if that is repaired, remove it from known_faults.py)"
+            return f"FAILED (no {', '.join(self.missing_faults)}: if that is fixed, move its example to REPAIRED)"
         return f"expected failure ({', '.join(sorted(self.known_faults))})" if self.findings else "passed"
 
     def report(self, origin: str, options: str = "") -> str:

@@ -22,18 +22,19 @@ Outcome = Literal["active", "succeeded", "failed", "deleted"]
 class Jobs:
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
-        self._by_user: set[str] = set()
+        self._applied: dict[str, bool] = {}
+        """The Jobs that the user is creating, and whether that is part of a repair."""
 
     async def submit(self, step: Step, *, by_repair: bool = False) -> None:
-        if not by_repair:
-            self._by_user.add(step.name)
+        self._applied[step.name] = by_repair
         await self._stage.create(self._stage.manifests.job(step))
 
     def note_job(self, job: Document) -> None:
         """Record a new Job. `koncli rerun` creates them too."""
         name, uid = job["metadata"]["name"], job["metadata"]["uid"]
-        self._stage.record(Submission(self._stage.scenario.steps[name], uid, by_repair=name not in self._by_user))
-        self._by_user.discard(name)
+        is_copy = name not in self._applied
+        by_repair = is_copy or self._applied.pop(name)
+        self._stage.record(Submission(self._stage.scenario.steps[name], uid, by_repair, is_copy))
 
     async def delete(self, submission: Submission) -> None:
         stage = self._stage

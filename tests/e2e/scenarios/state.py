@@ -1,0 +1,74 @@
+"""What the rules of safety.py and conflicts.py know of a timeline."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from tests.e2e.scenarios.timeline import (
+    Attempt,
+    Ended,
+    Overdue,
+    Reset,
+    Rest,
+    Revoked,
+    SpecChanged,
+    Submission,
+    Superseded,
+)
+
+if TYPE_CHECKING:
+    from tests.e2e.scenarios.scenario import Scenario
+    from tests.e2e.scenarios.steps import Step
+
+
+class State:
+    """What all rules know after a fact."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self.scenario = scenario
+        self.spec = scenario.traits.lock_spec
+        self.working: list[Attempt] = []
+        self.revoked: set[str] = set()
+        self.overdue: set[str] = set()
+        self.opened: set[str] = set()
+        self.superseded: set[Submission] = set()
+        self.competitor: dict[Submission, Submission] = {}
+        """Work competes as the first step of its hold, else for itself."""
+        self._first_of_hold: dict[str, Submission] = {}
+
+    def note(self, fact: object) -> None:
+        match fact:
+            case Submission(step):
+                is_held = self.has_run_hold(step)
+                self.competitor[fact] = self._first_of_hold.setdefault(step.run, fact) if is_held else fact
+            case Attempt():
+                self.working.append(fact)
+            case Ended(attempt):
+                self.working.remove(attempt)
+            case Revoked(pods):
+                self.revoked |= pods
+            case Overdue(pods):
+                self.overdue |= pods
+            case SpecChanged(spec):
+                self.spec = spec
+            case Superseded(submission):
+                self.superseded.add(self.competitor[submission])
+            case Rest(opened):
+                self.opened = opened
+            case Reset():
+                self._first_of_hold.clear()
+
+    @property
+    def limit(self) -> int:
+        return self.scenario.limit(self.spec)
+
+    @property
+    def holding(self) -> list[Attempt]:
+        # Guarantee "Limitations": "A lost lease does not stop its holder immediately."
+        return [attempt for attempt in self.working if attempt.pod not in self.revoked]
+
+    def has_run_hold(self, step: Step) -> bool:
+        return self.scenario["hold"] == "barrier" and step.ends_with not in self.opened
+
+    def is_superseded(self, submission: Submission) -> bool:
+        return self.competitor[submission] in self.superseded
