@@ -76,8 +76,9 @@ local function renew(object, holder, token, asked, member, ends_with_pod)
   if not lease.claimed then
     call('HINCRBY', object.meta, 'renewals', 1)
   end
-  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil},
-    lease.claimed and moment >= object.expiry_before
+  -- A replaced custom resource keeps an unconfirmed grant without its waiter, so the object may be calm.
+  local is_plain = lease.claimed and object.expiry_before and moment >= object.expiry_before
+  return {RENEWED, -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, is_plain
 end
 
 operation('permit_renew', FREES, function()

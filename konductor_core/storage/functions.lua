@@ -1,5 +1,5 @@
-#!lua name=konductor_4bf5e61879
-local LIBRARY = 'konductor_4bf5e61879'
+#!lua name=konductor_57550ca150
+local LIBRARY = 'konductor_57550ca150'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4696,8 +4696,8 @@ local function renew(object, holder, token, asked, member, ends_with_pod)
   if not lease.claimed then
     call('HINCRBY', object.meta, 'renewals', 1)
   end
-  return {'renewed', -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil},
-    lease.claimed and moment >= object.expiry_before
+  local is_plain = lease.claimed and object.expiry_before and moment >= object.expiry_before
+  return {'renewed', -1, lease.token, until_moment(moment), lease.permits, lease.slots or nil}, is_plain
 end
 operation('permit_renew', FREES, function()
   local ttl, object = whole(3, 'ttl', -1), object_for(USES)

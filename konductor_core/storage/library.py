@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_4bf5e61879"
+NAME: Final = "konductor_57550ca150"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -399,3 +399,15 @@ def test_objects_are_listed_by_kind_and_name(bench: Bench) -> None:
     assert [f"{kind.key}/{name}" for kind, name in bench.k.objects()] == ["barrier/z", "semaphore/a.b-c", "semaphore/b"]
     bench.k.semaphore("b").delete()
     assert len(bench.k.objects()) == 2
+
+
+def test_a_waiter_confirms_its_grant_at_the_custom_resource_that_has_replaced_another(bench):
+    semaphore = bench.semaphore(1, owner="cr/1")
+    lease = semaphore.acquire(holder="a")
+    (waiter,) = bench.queue("b")
+    lease.release()
+    token = semaphore.status().holders[0].token
+    semaphore.delete("cr/1")
+    semaphore.define(1, owner="cr/2")
+    assert bench.holders() == {"b": 1}  # this read finds no waiter, so the next call does not look for expiries
+    assert waiter.renew(token) == "renewed"
