@@ -13,9 +13,9 @@ from tests.support import needs
 
 __all__ = ["_no_pod"]
 
-FIRST, SECOND, THIRD, FOURTH = "1be131b", "76ed8dc", "83b5bbe", "d57fbae"
+FIRST, SECOND, THIRD, FOURTH, FIFTH = "1be131b", "76ed8dc", "83b5bbe", "d57fbae", "1a0a83f"
 """The releases without a tag. The first sends scripts, the second has keys and windows, the third participants,
-and the fourth members, slots and pauses."""
+the fourth members, slots and pauses, and the fifth installations, hold records and history."""
 
 
 def _git(*arguments):
@@ -24,7 +24,7 @@ def _git(*arguments):
 
 def _releases():
     tags = ROOT.joinpath(".git").exists() and _git("tag", "--merged", "HEAD", "v*").stdout.decode().split()
-    return [FIRST, SECOND, THIRD, FOURTH, *(tags or ())]
+    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, *(tags or ())]
 
 
 @pytest.fixture(scope="session", params=_releases())

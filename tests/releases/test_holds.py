@@ -1,4 +1,4 @@
-"""A hold that pods of the first release with holds have begun goes on under the present one."""
+"""A hold that pods of an earlier release have begun goes on under the present one."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Clients of the first release that has members share a holder with the present ones."""
+"""Clients of the releases that have members share a holder with the present ones."""
 
 import os
 import subprocess
@@ -8,14 +8,14 @@ from contextlib import ExitStack
 import pytest
 
 from konductor_core import Konductor
-from tests.releases.conftest import FOURTH
+from tests.releases.conftest import FIFTH, FOURTH
 
-pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FOURTH], indirect=True)]
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FOURTH, FIFTH], indirect=True)]
 
 OLD = """
-import sys, konductor_core
+import importlib, sys, konductor_core
 k = konductor_core.Konductor(sys.argv[1], namespace="etl", holder="job")
-names = {"k": k, "mutex": k.mutex("m")}
+names = {"k": k, "mutex": k.mutex("m"), "import_module": importlib.import_module}
 for line in sys.stdin:
     print(eval(line, names), flush=True)
 """

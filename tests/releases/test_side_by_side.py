@@ -23,7 +23,7 @@ from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.test_tenancy import connected, secret
 from tests.docs.blocks import ROOT
-from tests.releases.conftest import FIRST, FOURTH, SECOND, THIRD
+from tests.releases.conftest import FIFTH, FIRST, FOURTH, SECOND, THIRD
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -107,7 +107,7 @@ def test_an_old_client_gets_no_slot_and_its_wait_ends(past, server, tmp_path):
         assert dbs.acquire(2, timeout=0).slots == ("b", "a")
 
 
-@pytest.mark.parametrize("release", [FOURTH], indirect=True)
+@pytest.mark.parametrize("release", [FOURTH, FIFTH], indirect=True)
 def test_an_old_client_gets_only_the_slots_without_a_pause(past, server, tmp_path):
     with koncli(server.url, past, tmp_path) as old:
         dbs = old.k.semaphore("dbs")
@@ -216,6 +216,7 @@ async def test_a_pod_with_the_koncli_of_the_release_works_after_the_upgrade(past
             await stage.shown("m", Kind.MUTEX, holder="old")
 
 
+@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD, FOURTH], indirect=True)
 async def test_only_the_cluster_of_the_release_claims_its_redis_and_keeps_its_login_through_a_rollback(
     past, fresh_server, tmp_path, monkeypatch
 ):
@@ -238,6 +239,26 @@ async def test_only_the_cluster_of_the_release_claims_its_redis_and_keeps_its_lo
                 await eventually(lambda: "etl" in upgraded.connection_secrets._logins, "it has written the user")
                 assert is_marked(server)
                 urls.add(await connected(blue))
+        assert len(urls) == 1
+
+
+@pytest.mark.parametrize("release", [FIFTH], indirect=True)
+async def test_the_claim_and_the_login_of_the_release_last_through_an_upgrade_and_a_rollback(
+    past, fresh_server, tmp_path, monkeypatch
+):
+    server = fresh_server()
+    async with Stage(server.url) as blue, Stage(server.url) as green:
+        urls = set()
+        for turn, path in {"release": past, "upgrade": "", "rollback": past}.items():
+            monkeypatch.setenv("PYTHONPATH", path)
+            async with process(blue, tmp_path) as controller:
+                await blue.api.apply(Kind.MUTEX, turn, {})
+                await eventually(lambda turn=turn: "epoch" in blue.api.status(Kind.MUTEX, turn), "it works", 60)
+                urls.add(await connected(blue))
+                controller.process.terminate()
+                await controller.ended()
+            async with green.controller() as stranger:
+                await refusal(green, stranger, blue.installation)
         assert len(urls) == 1
 
 

@@ -1,0 +1,60 @@
+"""The limits, paused slots, records of holds and competitors, and histories that 0.3.0 has stored open whole."""
+
+import json
+
+import pytest
+
+from konductor_core import LeaseLost
+from konductor_core.flows import holds
+from tests.releases.conftest import FIFTH
+from tests.releases.test_holds import RUN, k, new_pod
+from tests.releases.test_members import old
+from tests.releases.test_side_by_side import koncli
+from tests.releases.test_stored import lost
+
+__all__ = ["k", "old"]
+
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FIFTH], indirect=True)]
+
+DEPLOY = "k.as_pod(is_hold=True, role=import_module('konductor_core.values.members').PodRole('deploy', run='v1'))"
+
+
+def status_in(old, handle):
+    return json.loads(old(f"import_module('json').dumps({handle}.status().to_dict())"))
+
+
+def test_a_limit_and_paused_slots_stay_in_force(old, k):
+    old("(dbs := k.semaphore('dbs')).define(slots=['a', 'b', 'c', 'd'], max_hold='1h')")
+    old("dbs.pause(slot='a,c', reason='broken'), dbs.acquire(ttl='2h')")
+    then = status_in(old, "dbs")
+    assert (len(then["pausedSlots"]), "dueAt" in then["holders"][0]) == (2, True)
+    assert list(lost(then, k.semaphore("dbs").status().to_dict())) == []
+    assert k.semaphore("dbs").acquire(timeout=0).slots == ("d",)
+
+
+def test_a_run_that_another_holder_has_overtaken_does_not_continue(old, k):
+    old("mutex.define(on_conflict='Skip')")
+    old(f"{DEPLOY}.mutex('m').lock(holder={RUN!r}).release()")
+    old(f"k.driver.run((holds := import_module({holds.__name__!r})).list_holds('etl', known := {{}}))")
+    old(f"k.driver.run(holds.renew(known[{RUN!r}])), k.driver.run(holds.conclude(known[{RUN!r}], 'Failed'))")
+    old("mutex.lock(holder='v2').release()")
+    then = status_in(old, "mutex")
+    assert ([hold["holder"] for hold in then["holds"]], [work["name"] for work in then["competitors"]]) == (
+        [RUN],
+        [RUN],
+    )
+    assert list(lost(then, k.mutex("m").status().to_dict())) == []
+    with pytest.raises(LeaseLost, match="mutex/m went to v2"):
+        new_pod(k)
+
+
+def test_the_history_of_keys_has_the_same_leases(old, past, server, tmp_path):
+    old("mutex.define(keyed=True)")
+    for key in ("orders", "users"):
+        old(f"k.mutex('m', key={key!r}).lock().release()")
+    histories = []
+    for path in (past, ""):
+        with koncli(server.url, path, tmp_path) as cli:
+            histories.append(json.loads(cli.start("history", "mutex/m", "-o", "json").end().out)["leases"])
+    assert len(histories[0]) == 2
+    assert list(lost(*histories)) == []
