@@ -95,3 +95,19 @@ def test_a_cluster_of_kind_gets_the_images_and_is_deleted_also_after_a_failure(m
     assert "--image=kindest/node:v1.30.0" in create
     assert len(load[4:]) == 4
     assert f"kubeconfig: {create[4].removeprefix('--kubeconfig=')}" in done.stdout
+
+
+@pytest.mark.extended
+def test_a_cluster_of_kind_gets_the_images_of_the_release_that_an_upgrade_starts_with(machine, tmp_path):
+    (release := tmp_path / "release/tools").mkdir(parents=True)
+    for name in ("__init__.py", "dist.py"):
+        (release / name).touch()
+    (release.parent / "pyproject.toml").write_text('project.version = "0.0.7"')
+    (tmp_path / "git").write_text(f'#!/bin/sh\n[ "$1" != clone ] || {shutil.which("cp")} -r {release.parent} "$5"\n')
+    (tmp_path / "git").chmod(0o755)
+    done, calls = machine("tools.cluster", "--release=abc", *probe(tmp_path), programs=["docker", "kind", "make"])
+    assert done.returncode == 0, done.stderr
+    built = [call for call in calls if call.startswith("docker build") and "VERSION=0.0.7" in call]
+    (load,) = (call.split() for call in calls if call.startswith("kind load"))
+    assert [image.rpartition("/")[2] for image in load[-2:]] == ["konductor-slim:abc", "konductor:abc"]
+    assert all(f"--tag={image} " in call for image, call in zip(load[-2:], built, strict=True))

@@ -26,15 +26,8 @@ KUBERNETES: Final = "1.34"
 def _cluster(options: argparse.Namespace, folder: Path) -> AbstractContextManager[list[str]]:
     """Choose the cluster, and build the images for it."""
     name = f"konductor-test-{os.getpid()}"
-    if options.release:
-        if for_node := clusters.node_lacks():
-            raise MissingProgramError(
-                f"the test of an upgrade runs on the local node, which needs: {'; '.join(for_node)}"
-            )
-        images.with_podman(folder)
-        both = [*images.ALL, *released.build(options.release, folder)]
-        return clusters.node(name, both, options.kubernetes or KUBERNETES)
-    if options.context:
+    # The test of an upgrade uninstalls Konductor, so it always gets a throwaway cluster.
+    if options.context and not options.release:
         if options.load:
             if clusters.docker_runs():
                 images.with_docker()
@@ -46,10 +39,12 @@ def _cluster(options: argparse.Namespace, folder: Path) -> AbstractContextManage
         return clusters.named(options.context, folder)
     if not (for_kind := clusters.kind_lacks()):
         images.with_docker()
-        return clusters.kind(name, folder, images.ALL, options.kubernetes)
+        earlier = released.build(options.release, folder, "docker") if options.release else []
+        return clusters.kind(name, folder, [*images.ALL, *earlier], options.kubernetes)
     if not (for_node := clusters.node_lacks()):
         images.with_podman(folder)
-        return clusters.node(name, images.ALL, options.kubernetes or KUBERNETES)
+        earlier = released.build(options.release, folder, "podman") if options.release else []
+        return clusters.node(name, [*images.ALL, *earlier], options.kubernetes or KUBERNETES)
     raise MissingProgramError(
         "no test cluster can start here\n"
         f"  kind needs: {'; '.join(for_kind)}\n"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import tomllib
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from tools.cluster.clusters import run
 from tools.podman import DOCKERFILE, ROOT, Podman
@@ -17,16 +17,19 @@ if TYPE_CHECKING:
 __all__ = ["build"]
 
 
-def build(commit: str, folder: Path) -> list[str]:
-    """Build the images that the chart uses, in podman, and return their names. Their tag is `commit`."""
+def build(commit: str, folder: Path, engine: Literal["docker", "podman"]) -> list[str]:
+    """Build the images that the chart uses, and return their names. Their tag is `commit`."""
     clone = folder / "released"
     run("git", "clone", "--quiet", "--no-checkout", ROOT, clone)
     run("git", "-C", clone, "checkout", "--quiet", "--detach", commit)
     subprocess.run([sys.executable, "-m", "tools.dist", "packages"], cwd=clone, check=True)
     version = tomllib.loads((clone / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
-    podman, names = Podman(folder), []
+    dockerfile, names = clone / DOCKERFILE.relative_to(ROOT), []
     for target in ("konductor-slim", "konductor"):
         names.append(f"{REGISTRY}/{target}:{commit}")
         options = (f"--target={target}", f"--build-arg=VERSION={version}")
-        podman.build(clone / DOCKERFILE.relative_to(ROOT), names[-1], *options, context=clone)
+        if engine == "docker":
+            run("docker", "build", f"--file={dockerfile}", f"--tag={names[-1]}", *options, clone)
+        else:
+            Podman(folder).build(dockerfile, names[-1], *options, context=clone)
     return names
