@@ -1,0 +1,30 @@
+# The tiers that take too long for .ci/run. CONTRIBUTING.md describes each of them.
+name: Scheduled tests
+on:
+  schedule:
+    - cron: "17 2 * * 1"
+  workflow_dispatch:
+permissions: {}
+jobs:
+  test:
+    name: make ${{ matrix.target }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    permissions:
+      contents: read
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-cluster, test-upgrade, test-recipes, scenarios, test-all, coverage, mutants]
+    steps:
+      - uses: actions/checkout@v7.0.1
+        with:
+          fetch-depth: 0  # the tests of upgrades build earlier releases
+          persist-credentials: false
+      - uses: actions/setup-python@v7.0.0
+        with:
+          python-version: "3.11"
+      - run: bash .ci/install
+      - run: make "$TARGET"
+        env:
+          TARGET: ${{ matrix.target }}
