@@ -13,15 +13,15 @@ async def test_the_status_follows_paused_slots_and_restores_them(fresh_server):
         async with stage.controller():
             await stage.api.apply(S, "dbs", {"slots": ["a", "b"]})
             await stage.shown("dbs", S, available=2)
-            pause = (await dbs.pause(reason="disk full", slot="a")).pause
+            pauses = [(await dbs.pause(reason=f"disk {slot} is full", slot=slot)).pause for slot in "ab"]
             await stage.api.apply(S, "dbs", {"slots": ["a", "b", "c"]})
-            await stage.shown("dbs", S, permits=3, available=2, pausedSlots=[pause.to_dict()])
+            await stage.shown("dbs", S, permits=3, available=1, pausedSlots=[pause.to_dict() for pause in pauses])
         server.client().flushall()
         async with stage.controller():
             await eventually(
                 lambda: any(event["reason"] == "Restored" for event in stage.api.events("dbs")), "restored"
             )
-            assert (await dbs.status()).paused_slots == (pause,)
-            await dbs.resume(slot="a")
+            assert (await dbs.status()).paused_slots == tuple(pauses)
+            await dbs.resume(slot=["a", "b"])
             await stage.shown("dbs", S, available=3)
             assert "pausedSlots" not in stage.api.status(S, "dbs")

@@ -102,6 +102,7 @@ class MemoryStore(Store):
     def __init__(self, k):
         self.system = "konductor-system"
         self.is_down = False
+        self._is_cluster = False
         self.flows = 0
         self.before_flow = lambda _: None
         self._k = k
@@ -150,10 +151,13 @@ class MemoryApi(KubernetesClient):
             raise ApiUnavailable("the API is away")
         if verb == "list":
             return {"items": self._listed(kind, namespace, query.get("fieldSelector", ""))}
+        if verb == "create":
+            name = body["metadata"]["name"]
+            self.put(ObjectRef(kind, namespace, name), merged(body, {"metadata": {"uid": f"uid-{name}"}}))
         key = ObjectRef(kind, namespace, name)
         if key not in self.objects:
             raise Missing(f"{key} not found", 404)
-        if verb != "get":
+        if verb not in {"get", "create"}:
             self._write(verb, key, body, part)
         return self.objects[key]
 
@@ -214,8 +218,8 @@ class World:
     def add_resource(self, name, spec, status=None):
         key = ref(name)
         metadata = {"name": key.name, "namespace": key.namespace, "uid": "uid-resource"}
-        body = {"metadata": metadata, "spec": spec, "status": status}
-        self.view.resources.put(key, Resource.of(Kind(key.kind), body))
+        self.api.put(key, {"metadata": metadata, "spec": spec, "status": status})
+        self.view.resources.put(key, Resource.of(Kind(key.kind), self.api.objects[key]))
 
     def add_pod(self, name, *patches, uid="", phase="Running", watched=True, **annotations):
         """Create a pod, or replace the one of that name."""
