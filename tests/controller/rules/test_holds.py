@@ -370,3 +370,17 @@ async def test_junk_in_the_list_of_holds_is_passed_over_and_a_fault_is_reported(
     assert state(world, OF_JOB) == "held"
     (notice,) = world.notices
     assert (notice.about.namespace, notice.message.partition(":")[0]) == ("etl", "cannot renew the leases of barrier/b")
+
+
+async def test_one_snapshot_of_a_barrier_ends_the_holds_of_several_runs_at_all_their_keys(world, ledger):
+    world.handle(OF_BARRIER).define(1, timeout="1h", keyed=True)
+    world.handle("mutex/keyed").define(keyed=True)
+    for run in ("r1", "r2"):
+        pod_runs(world, f"{OF_BARRIER}/{run}", f"mutex/keyed/{run}-a mutex/keyed/{run}-b")
+    part = await started(world, ledger)
+    await world.wait(1)
+    assert world.handle("mutex/keyed").keys().busy == 4
+    for run in ("r1", "r2"):
+        world.handle(f"{OF_BARRIER}/{run}").arrive("x")
+    await world.show(part, OF_BARRIER)
+    assert world.handle("mutex/keyed").keys().busy == 0

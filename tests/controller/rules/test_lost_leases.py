@@ -336,3 +336,16 @@ async def test_a_new_leader_deletes_nothing_for_a_new_epoch_that_it_cannot_date(
     await world.wait(1)
     await world.show(part, S)
     assert world.deleted() == []
+
+
+async def test_the_reset_of_a_key_deletes_every_holder_whose_keeper_is_down(world):
+    part, key = started(world), f"{S}/k"
+    world.handle(S).define(2, keyed=True)
+    for name in "pq":
+        world.add_pod(name, KEEPER_DOWN, acquire_semaphore="s/k", on_lost="delete-pod")
+        world.hold(key, name)
+    await world.show(part, key)
+    await world.wait(1)
+    world.handle(key).reset()
+    await world.show(part, key)
+    assert world.deleted() == ["uid-p", "uid-q"]

@@ -442,3 +442,19 @@ async def test_a_request_stays_if_its_uid_is_that_of_a_running_pod_with_another_
     world.queue(S, "named", pod="missing", uid="uid-running")
     await left(world, part)
     assert world.waiters(S) == ["named"]
+
+
+async def test_every_ended_member_and_waiter_leaves_a_key(world):
+    part, key = await started(world), "mutex/m/orders"
+    world.handle("mutex/m").define(keyed=True)
+    for member, waiter in ("ax", "by", "cz"):
+        world.add_pod(member)
+        world.hold(key, "shared", pod=member)
+        world.add_pod(waiter)
+        world.queue(key, waiter)
+    await left(world, part, key)
+    for name in "acxz":
+        world.end_pod(name)
+    await world.wait(SOON)
+    assert sorted(event.holder for event in world.handle(key).events() if event.type == "abandoned") == ["x", "z"]
+    assert ([user.pod for user in world.handle(key).status().first.users], world.waiters(key)) == (["b"], ["y"])

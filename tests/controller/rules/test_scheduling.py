@@ -647,3 +647,15 @@ async def test_a_pod_that_goes_between_a_conflict_and_the_next_look_is_forgotten
     world.api.before_call = change_then_remove
     await gated(world, wait_barrier="b")
     assert (part.waiting, world.retries()) == (0, [])
+
+
+async def test_pods_that_end_together_all_give_back_their_key_and_their_places(world):
+    started(world)
+    world.handle("mutex/keyed").define(keyed=True)
+    for name in "pqr":
+        await gated(world, name, acquire_mutex="keyed/a")
+    assert (world.holders("mutex/keyed/a"), world.waiters("mutex/keyed/a")) == (["p"], ["q", "r"])
+    for name in "pq":
+        world.remove_pod(name)
+    await world.wait(SOON)
+    assert (world.holders("mutex/keyed/a"), world.waiters("mutex/keyed/a")) == (["r"], [])

@@ -136,3 +136,20 @@ async def test_max_hold_deletes_only_the_holder_that_has_exceeded_it(world, spec
     assert world.deleted() == deleted
     message = "is past the maxHold of semaphore/s, which is 1m, and being deleted"
     assert world.notices == [(pod_key("old"), uid, "MaxHoldExceeded", message) for uid in deleted]
+
+
+async def test_max_hold_deletes_every_overdue_holder_whichever_of_its_objects_may_ask(world):
+    for name, spec in (("semaphore/only-in-redis", {}), ("semaphore/s", {"maxHold": "1m"})):
+        world.handle(name).define(2, "1h", max_hold="1m", keyed=True)
+        world.add_resource(name, {"permits": 2, **spec})
+    names = ("semaphore/only-in-redis/k", "semaphore/s/k")
+    for pod in "ab":
+        world.add_pod(pod, acquire_semaphore="only-in-redis/k, s/k")
+        world.hold(" ".join(names), pod)
+    await world.wait(61)
+    part = StopRequests(world.view, world.api, world.notices)
+    for name in names:
+        await world.show(part, name)
+    world.start(part)
+    await world.wait()
+    assert world.deleted() == ["uid-a", "uid-b"]

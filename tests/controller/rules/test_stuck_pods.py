@@ -156,12 +156,14 @@ async def test_a_later_pod_of_the_same_name_that_was_not_seen_yet_is_not_deleted
 
 @pytest.mark.parametrize("partner,state", [(NO_IMAGE, "waiting"), (containers(app=RUNS), "active")])
 async def test_a_hold_gives_way_with_all_its_pods_unless_one_has_run(world, part, partner, state):
-    stuck(world, hold_until="barrier/b")
+    world.handle("mutex/keyed").define(keyed=True)
+    stuck(world, acquire_mutex="keyed/a, keyed/b", hold_until="barrier/b")
     await world.wait(5)
-    stuck(world, "q", partner, hold_until="barrier/b")
+    stuck(world, "q", partner, acquire_mutex="keyed/a, keyed/b", hold_until="barrier/b")
     for name in "pq":
-        world.hold("mutex/m", "barrier/b", pod=name, is_hold=True)
-    world.queue("mutex/m", "rival")
+        world.hold("mutex/keyed/a mutex/keyed/b", "barrier/b", pod=name, is_hold=True)
+    world.queue("mutex/keyed/b", "rival")
     assert await deleted_after(world, part, 5) == ["uid-p", "uid-q"][: 1 + (state == "waiting")]
     await part.check("etl")
-    assert ([hold.state for hold in world.handle("mutex/m").status().holds], part.namespaces) == ([state], [])
+    states = [hold.state for hold in world.handle("mutex/keyed").status().holds]
+    assert (states, part.namespaces) == ([state, state], [])
