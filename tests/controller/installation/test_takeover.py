@@ -2,14 +2,19 @@
 
 import asyncio
 import subprocess
+from unittest.mock import AsyncMock
 
 import pytest
+from kubernetes.aio.client import Configuration
 
 from konductor_core import AsyncKonductor, Denied
-from konductor_core.controller.installation import claim, takeover
+from konductor_core.controller.datastore.redis_users import RedisUsers
+from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.installation import claim, commands, takeover
 from konductor_core.flows.maintenance import installation, upkeep
+from konductor_core.models import MutexSpec
 from konductor_core.storage import keys
-from konductor_core.values.identity import Kind
+from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import Mark
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import SECRETS
@@ -232,3 +237,30 @@ async def test_a_reinstall_deletes_nothing_that_is_not_adopted_yet(fresh_server,
                 await green.konductor.driver.run(upkeep.note_user("konductor-system", "etl", ""))
         await lease.renew()
         assert usable(url) == (record == "kept")
+
+
+async def test_every_namespace_is_inherited_and_only_unused_leftovers_are_deleted(fresh_server, monkeypatch, capsys):
+    server, namespaces = fresh_server(), ("etl", "idle", "old")
+    async with Stage(server.url) as green:
+        settings = green.settings()
+        monkeypatch.setattr(commands, "configuration", AsyncMock(return_value=Configuration(host=green.api_url)))
+        async with Store(settings.redis) as store, RedisUsers(settings.redis, lambda: "blue") as users:
+            await store.run(installation.write_mark(Mark("blue")))
+            for namespace in namespaces:
+                await users.create(namespace, "password")
+                await store.run(upkeep.note_user(store.system, namespace, f"uid-{namespace}"))
+                await store.run(upkeep.mark(store.system, namespace))
+                for name in "ab":
+                    await store.define(ObjectRef(Kind.MUTEX, namespace, name), MutexSpec(keyed=True), {}, "cr/of-blue")
+            await green.konductor.mutex("b", key="orders").lock(ttl="1h")
+
+            async def objects():
+                return [(key.namespace, key.name) for namespace in namespaces for key in await store.objects(namespace)]
+
+            await commands.take_over(settings)
+            assert "has taken over 6 objects in 3 namespaces" in capsys.readouterr().out
+            await commands.unadopted(settings, delete=False)
+            assert len(await objects()) == 6
+            await commands.unadopted(settings, delete=True)
+            assert (await objects(), await users.namespaces()) == ([("etl", "b")], {"etl"})
+            assert "etl  mutex/b  kept: in use" in capsys.readouterr().out

@@ -172,7 +172,10 @@ async def test_taking_a_former_guest_off_the_secret_ends_its_access_at_once(guar
         await warehouse(stage)
         url, _ = await invited(stage)
         with Konductor(url, namespace="warehouse") as k:
-            k.semaphore("s").acquire(holder="@etl/p", timeout=0)
+            k.semaphore("tables").define(2, keyed=True)
+            # The guest's only lease is in neither the first object nor the first key.
+            for key, holder, permits in (("a", "host", 2), ("b", "@etl/p", 1), ("c", "host", 2)):
+                k.semaphore("tables", key=key).acquire(permits, holder=holder, timeout=0)
         await share(stage, None)
         await eventually(lambda: listed(stage) == "etl", "only the holder is left")
         await edit_list(stage, "warehouse", None)

@@ -10,7 +10,10 @@ import pytest
 import redis
 
 from konductor_core import AsyncKonductor, Konductor
+from konductor_core.controller.datastore.redis_users import RedisUsers
+from konductor_core.controller.datastore.usage import KEYS_AT_ONCE
 from konductor_core.controller.script_rights import ScriptRights
+from konductor_core.flows.maintenance import upkeep
 from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, SECRETS
@@ -297,3 +300,35 @@ def sends_scripts(url: str) -> bool:
         except redis.exceptions.NoPermissionError:
             return False
     return True
+
+
+async def test_a_new_leader_removes_all_that_each_deleted_namespace_has_left(guarded):
+    async with Stage(guarded.url) as stage, stage.namespace("gone") as k:
+        async with RedisUsers(stage.settings().redis, lambda: stage.installation) as users:
+            for namespace in ("gone", "unrecorded-1", "unrecorded-2"):
+                await users.create(namespace, "password")
+        await k.driver.run(upkeep.note_user("konductor-system", "gone", "uid-gone"))
+        with guarded.client(decode_responses=True) as admin, admin.pubsub() as listener:
+            for name in "ab":
+                await k.mutex(name).define(keyed=True)
+                await k.mutex(name, key="orders").lock(ttl="1h")
+            admin.mset({f"konductor:{{gone}}:junk-{number}": "x" for number in range(3 * KEYS_AT_ONCE)})
+            listener.psubscribe("konductor:{gone}:*state")
+            assert listener.get_message(timeout=PATIENCE)["type"] == "psubscribe"
+            async with stage.controller():
+                await eventually(lambda: not admin.keys("konductor:{gone}:*"), "the data is gone")
+                await eventually(lambda: admin.acl_users() == ["default"], "the users are gone")
+            messages = iter(listener.get_message, None)
+            told = {message["channel"] for message in messages if message["data"].startswith("deleted")}
+            assert len(told) == 2, "the listeners of each object hear of its deletion"
+
+
+async def test_the_annotation_clears_only_its_own_namespace(guarded):
+    async with Stage(guarded.url) as stage, stage.controller():
+        await label(stage, "etl")
+        await connected(stage)
+        with guarded.client(decode_responses=True) as admin:
+            admin.mset({"konductor:{etl}:junk-1": "x", "konductor:{etl}:junk-2": "x", "konductor:{other}:junk": "x"})
+            body = {"metadata": {"annotations": {"konductor.io/clear-redis": "true"}}}
+            await stage.api._send("PATCH", f"/api/v1/namespaces/etl/secrets/{NAME}", body)
+            await eventually(lambda: admin.keys("*junk*") == ["konductor:{other}:junk"], "its data is gone")
