@@ -117,3 +117,10 @@ def test_a_wait_at_a_barrier_that_opened_yesterday_says_so(cli: Cli) -> None:
 
 def _set(meta: str, moment: int):  # type: ignore[no-untyped-def]
     yield Command(("HSET", meta, "opened", moment))
+
+
+def test_exec_releases_each_of_its_keys(cli: Cli) -> None:
+    cli.k.mutex("table").define(keyed=True, ttl="1h")
+    done = cli.ok("exec", "--mutex", "table/a", "--mutex", "table/b", "--", "true")
+    keys = cli.k.mutex("table").keys()
+    assert (keys.total, keys.busy, done.err) == (2, 0, "")

@@ -185,8 +185,8 @@ def test_an_interrupted_hand_over_withdraws_the_offer_and_releases(sandbox, is_r
 def test_grants_that_cannot_be_written_are_released(sandbox):
     sandbox.volume.write("", "grants")
     with pytest.raises(KonductorError, match="the grants cannot be written to") as raised:
-        sandbox.acquire()
-    assert (sandbox.holders(), raised.value.hint) == (
+        sandbox.acquire(LOAD, GPU)
+    assert (sandbox.holders() + sandbox.holders(GPU), raised.value.hint) == (
         [],
         "mount a volume there that this container's user may write to",
     )
@@ -294,12 +294,13 @@ def test_a_pod_whose_hold_finishes_during_its_wait_acquires_for_itself(sandbox):
 def test_a_pod_does_not_wait_for_what_the_controller_has_got_for_its_finished_hold(sandbox):
     sandbox.k.barrier("a").define(1, timeout="1h")
     sandbox.k.barrier("a").arrive("x")
-    keys, pod = ObjectKeys("etl", Kind.SEMAPHORE, "load"), owner(os.environ)
+    sandbox.k.mutex("m").define(keyed=True)
+    keys, pod = ObjectKeys("etl", Kind.MUTEX, "m", "k"), owner(os.environ)
     request = parked.request_for((keys,), (1,), HOLD["holder"], pod=pod.pod, uid=pod.uid, is_hold=True)
     sandbox.k.driver.run(parked.ask(request))
-    assert sandbox.holders() == [HOLD["holder"]]
-    sandbox.acquire(**HOLD)
-    assert sandbox.lease().holder != HOLD["holder"]
+    assert sandbox.holders("mutex/m/k") == [HOLD["holder"]]
+    sandbox.acquire("mutex/m/k", **HOLD)
+    assert sandbox.lease("mutex/m/k").holder != HOLD["holder"]
 
 
 def test_a_restarted_container_keeps_its_lease_although_the_hold_has_finished(sandbox):

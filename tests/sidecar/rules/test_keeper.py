@@ -442,13 +442,13 @@ def test_a_keeper_that_fails_is_not_ready_and_releases_nothing(sandbox, run_keep
 def test_early_release_frees_the_permits_when_the_app_has_exited_and_before_the_keeper_is_stopped(sandbox, run_keeper):
     def app_exits():
         ((processes, on_exit),) = run_keeper.watches
-        assert (processes._pod_uid, processes._names, sandbox.holders()) == (UID, {"app"}, ["load-1"])
+        assert (processes._pod_uid, processes._names, sandbox.holders()) == (UID, {"app", "second"}, ["load-1"])
         on_exit()
         assert len(run_keeper.wakes) == 1
 
     seen = []
     sandbox.acquire()
-    run_keeper(app_exits, lambda: seen.extend([sandbox.holders(), sandbox.shown()]), release_after=["app"])
+    run_keeper(app_exits, lambda: seen.extend([sandbox.holders(), sandbox.shown()]), release_after=["app", "second"])
     assert seen == [[], "released"]
     assert sandbox.said().count("the pod's own containers have exited") == 1
 
@@ -595,3 +595,16 @@ def test_no_released_lease_stays_listed_when_the_first_release_writes_last(sandb
     ledger.held[1].lease = SimpleNamespace(release=release_second)
     ledger.release_all(PATIENCE)
     assert listed(sandbox) == []
+
+
+@pytest.mark.parametrize("when", ["before the take-over", "while it keeps them", "after their loss"])
+def test_a_stop_releases_every_key(sandbox, when):
+    sandbox.k.mutex("m").define(keyed=True)
+    names = ("mutex/m/a", "mutex/m/b")
+    sandbox.acquire(*names)
+    ledger = sandbox.ledger() if when == "before the take-over" else restarted(sandbox)
+    if when == "after their loss":
+        for name in names:
+            lose(ledger, name=name)
+    ledger.stop(PATIENCE)
+    assert [sandbox.holders(name) for name in names] == [[], []]
