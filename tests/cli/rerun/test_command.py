@@ -65,9 +65,10 @@ def test_missing_rights_change_nothing(cluster):
 
 
 def with_dependents(cluster):
-    """Give `extract` a pod and a ConfigMap, and the pod a claim. `report` is a victim by its pod."""
+    """Give `extract` a pod and a ConfigMap, and the pod a claim. `report` is a victim by its pods."""
     pod = cluster.add_pod("extract", given.pod_of(main=given.ended("main", 1), name="extract-x"))
-    cluster.add_pod("report", given.pod_of(given.waiter(6, "barrier/b"), name="report-x"))
+    for name in ("report-x", "report-y"):
+        cluster.add_pod("report", given.pod_of(given.waiter(6, "barrier/b"), name=name))
     cluster.add_object("configmap/input", cluster.jobs["extract"])
     cluster.add_object("persistentvolumeclaim/scratch", pod)
 
@@ -139,7 +140,7 @@ def test_the_rights_to_jobs_suffice_and_nothing_else_is_deleted(cluster, capsys)
     with_dependents(cluster)
     cluster.refuse = forbidden("list objects", "delete pods", "create pods")
     assert cluster.rerun("job/extract") == ["extract", "report", "transform"]
-    assert (len(cluster.objects), len(cluster.pods)) == (2, 2)
+    assert (len(cluster.objects), len(cluster.pods)) == (2, 3)
     warnings = capsys.readouterr().err
     assert all(text in warnings for text in ("cannot list every kind", "pods of job/extract stay", "were not tried"))
 

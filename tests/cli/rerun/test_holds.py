@@ -91,20 +91,21 @@ def test_from_start_repeats_complete_jobs_and_closes_what_is_between(release, na
         release.rerun(**name, from_start=True)
 
 
-def test_from_start_follows_gates_and_wait_groups_and_leaves_other_jobs(release):
+@pytest.mark.parametrize("key", [None, "v1"])
+def test_from_start_follows_gates_and_wait_groups_and_leaves_other_jobs(release, key):
     k = release.k
-    k.gate("up").define(["job/deploy=Complete"])
-    k.gate("up").open()
-    k.waitgroup("warm").define()
-    k.waitgroup("warm").add()
-    k.waitgroup("warm").done("warm-up")
+    k.gate("up").define(["job/deploy=Complete"], keyed=bool(key))
+    k.gate("up", key=key).open()
+    k.waitgroup("warm").define(keyed=bool(key))
+    k.waitgroup("warm", key=key).add()
+    k.waitgroup("warm", key=key).done("warm-up")
     release.add("warm-up", "Complete", given.spec_of("koncli waitgroup done warm", run="v1", wait_gate="up"))
     release.add("test", "Failed", member(wait_waitgroup="warm", arrive_barrier="tested"))
     release.add("smoke", "", member(wait_barrier="tested"))
     release.add("announce", "Complete", given.spec_of(run="v1", wait_gate="up"))
     release.add("build", "Complete", given.spec_of(run="v1"))
     assert release.rerun("job/test", from_start=True) == ["deploy", "test", "warm-up"]
-    assert (k.gate("up").status().phase, k.waitgroup("warm").status().counter) == ("Waiting", 1)
+    assert (k.gate("up", key=key).status().phase, k.waitgroup("warm", key=key).status().counter) == ("Waiting", 1)
 
 
 def test_a_repeated_job_adds_its_members_itself(release):
@@ -247,3 +248,14 @@ def test_without_a_run_the_jobs_from_before_a_reset_are_not_repeated(staging):
     staging.jobs["yesterday"] = given.body_of("yesterday", spec, "Complete")
     staging.add("today", "Failed", spec)
     assert staging.rerun("barrier/plain", from_start=True) == ["today"]
+
+
+def test_a_lost_hold_starts_again_at_each_of_its_keys(staging):
+    staging.k.mutex("region").define("1m", keyed=True)
+    pod = staging.k.as_pod(is_hold=True, role=PodRole("deploy", "", run="v1"), owner=Owner("p", "uid-p", "node"))
+    locks = [pod.mutex("region", key=key) for key in ("eu", "us")]
+    for lock in locks:
+        lock.lock(holder=HOLD, timeout=0).release()
+    end_hold(staging.k, "give-up")
+    staging.rerun(HOLD)
+    assert [lock.lock(holder=HOLD, timeout=0).holder for lock in locks] == [HOLD, HOLD]
