@@ -13,20 +13,21 @@ from koncli.local.pods.pod import Pod
 from koncli.local.pods.values import Identity
 from konductor_core.pods.annotations import KEEPER
 from konductor_core.work.attempts import Attempt
+from konductor_core.work.schedules import SCHEDULED
 from tests.local.control.test_annotated import annotated
 from tests.local.manifests.test_documents import read
 from tests.local.running import job, konductor
 from tests.support.servers import eventually
 
 RULES = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [143]}}]
-SIGNALLED = "pod p has lost mutex-m: its containers get TERM"
-DELETED = "pod p has lost mutex-m: it is deleted"
+SIGNALLED = "pod p has lost mutex-m/k: its containers get TERM"
+DELETED = "pod p has lost mutex-m/k: it is deleted"
 
 
 def running_pod(folder, **container):
     """Return a pod whose keeper and app count as running. It has no processes."""
     manifest = job("j", "true", container=container, securityContext={"runAsUser": 1000})
-    manifest = annotated(manifest, acquire_mutex="m", arrive_barrier="b", on_lost="signal")
+    manifest = annotated(manifest, acquire_mutex="m/k", arrive_barrier="b", on_lost="signal")
     pod = Pod(Identity("p", "default", "uid", "node"), read(folder, json.dumps(manifest)).jobs[0].pod, Mock(), Mock())
     pod.containers[KEEPER].phase = pod.containers["main"].phase = "running"
     return pod
@@ -45,8 +46,8 @@ def running_pod(folder, **container):
 )
 async def test_on_lost_signal_deletes_a_pod_that_a_signal_may_not_stop(tmp_path, container, keeper_states, expected):
     pod, said = running_pod(tmp_path, **container), []
-    (tmp_path / "grants/mutex-m").mkdir(parents=True)
-    (tmp_path / "grants/mutex-m/state").write_text("lost")
+    (tmp_path / "grants/mutex-m/k").mkdir(parents=True)
+    (tmp_path / "grants/mutex-m/k/state").write_text("lost")
     pod.shared = lambda _: tmp_path
     controller = LocalController(Mock(), Mock(), said.append, lambda: False, keep=True)
     watching = asyncio.create_task(controller._watch_grants(pod))
@@ -75,3 +76,15 @@ def test_a_pod_that_cannot_start_gives_way_after_its_start_timeout(local):
     result = local.run(konductor("Mutex", "m"), annotated(stuck, acquire_mutex="m", start_timeout="1s"), other)
     assert any("keeps permits from others and cannot start: it is deleted" in line for line in result.lines), result
     assert "granted" in result.said()
+
+
+def test_a_run_deletes_the_pod_that_is_replaced_at_a_key(local):
+    old = job("old", "trap 'exit 0' TERM; koncli barrier arrive b; sleep 300 & wait", job={"backoffLimit": 0})
+    old["metadata"]["annotations"] = {SCHEDULED: "2020-01-01T00:00:00Z"}
+    result = local.run(
+        konductor("Mutex", "m", keyed=True, onConflict="Replace"),
+        konductor("Barrier", "b", expected=1),
+        annotated(old, acquire_mutex="m/k"),
+        annotated(job("new", "true"), acquire_mutex="m/k", wait_barrier="b", wait_mode="schedule"),
+    )
+    assert any("is superseded at mutex/m/k by new-" in line for line in result.lines), result
