@@ -68,6 +68,7 @@ def test_a_key_follows_the_name_in_the_path_and_stands_in_the_reply(pod: Pod, ap
     assert api.send("GET", "/v1/mutexes/table/other", None).document["phase"] == "Locked"
     assert {each["key"] for each in api.get("/v1/held").document["held"]} == {"feature/login page", "other"}
     assert api.post("/v1/mutexes/table%2Fother/release").document["outcome"] == "released"
+    assert [status.key for status in pod.k.mutex("table").keys().statuses if status.holders] == ["feature/login page"]
     assert api.post("/v1/mutexes/table/acquire").code == "key-needed"
 
 
@@ -225,6 +226,7 @@ def test_permits_are_acquired_renewed_and_released(pod: Pod, api: Api) -> None:
     assert api.post("/v1/semaphores/gpu/renew", ttl="30s").document["ttl"] == "30s"
     (held,) = api.get("/v1/held").document["held"]
     assert (held["state"], held["token"]) == ("held", lease.document["token"])
+    assert api.post("/v1/semaphores/gpu/release", token=lease.document["token"] - 1).code == "not-holder"
     released = api.post("/v1/semaphores/gpu/release", token=lease.document["token"])
     assert (released.status, released.document["outcome"]) == (200, "released")
     assert in_use(pod, "gpu") == 0
@@ -317,6 +319,9 @@ def test_the_lease_by_annotation_can_be_given_back_early(pod: Pod) -> None:
 def test_everything_is_given_back_when_the_pod_ends(pod: Pod, api: Api) -> None:
     api.post("/v1/semaphores/load/acquire")
     api.post("/v1/semaphores/gpu/acquire", permits=2)
+    pod.k.mutex("table").define(keyed=True)
+    for key in "ab":
+        assert api.post(f"/v1/mutexes/table%2F{key}/acquire").status == 200
     pod.k.barrier("b").define(1)
     with api.open() as client:
         client.sendall(b"POST /v1/barriers/b/wait HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n")
@@ -325,6 +330,7 @@ def test_everything_is_given_back_when_the_pod_ends(pod: Pod, api: Api) -> None:
         keeper.process.send_signal(signal.SIGTERM)
         assert keeper.end().code == 0
     assert (in_use(pod), in_use(pod, "gpu"), pod.k.barrier("b").status().waiting) == (0, 0, 0)
+    assert not any(pod.k.mutex("table", key=key).status().holders for key in "ab")
 
 
 def test_a_restart_of_the_keeper_keeps_what_was_acquired_through_it(pod: Pod, api: Api) -> None:

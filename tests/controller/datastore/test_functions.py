@@ -35,7 +35,8 @@ def own_server(request: pytest.FixtureRequest, fresh_server: FreshServer) -> Ser
     return fresh_server(request.param)
 
 
-async def test_functions_are_there_again_after_a_restart_without_data(own_server: Server) -> None:
+async def test_functions_are_there_again_after_a_restart_without_data(own_server, monkeypatch):
+    monkeypatch.setattr("konductor_core.controller.datastore.functions.INTERVAL", 0.05)
     async with Stage(own_server.url) as stage, stage.controller():
         await eventually(lambda: libraries(own_server) == {NAME, RESERVE}, "the functions are loaded")
         own_server.kill()
@@ -54,15 +55,15 @@ async def test_those_of_another_release_are_loaded_again_too(own_server: Server)
         await eventually(lambda: OTHER in libraries(own_server), "old pods can go on")
 
 
-@pytest.mark.extended
 async def test_a_version_that_nothing_has_called_for_a_month_is_removed(
     own_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("konductor_core.controller.datastore.functions.UNUSED_FOR", 1_000)
+    monkeypatch.setattr("konductor_core.controller.datastore.functions.UNUSED_FOR", 0)
+    monkeypatch.setattr("konductor_core.controller.datastore.functions.INTERVAL", 0.05)
     with own_server.client() as client:
         client.function_load(SOURCE.replace(NAME, OTHER))
     async with Stage(own_server.url) as stage, stage.controller():
-        await eventually(lambda: libraries(own_server) == {NAME, RESERVE}, "only the own one is left", 20)
+        await eventually(lambda: libraries(own_server) == {NAME, RESERVE}, "only the own one is left")
 
 
 async def test_a_full_server_takes_a_new_version_in_place_of_the_reserve(own_server: Server) -> None:

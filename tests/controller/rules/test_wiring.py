@@ -10,6 +10,7 @@ from konductor_core.controller import controller as wiring
 from konductor_core.controller.datastore import store
 from konductor_core.controller.installation import claim
 from konductor_core.controller.objects import reconcile, restore
+from konductor_core.controller.pods.arrivals import counting
 from konductor_core.controller.settings import ControllerSettings
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.flows import holds
@@ -291,3 +292,36 @@ async def test_every_member_of_a_wait_group_is_restored_at_its_key(world):
     await lose_data(world)
     after = group.status()
     assert (after.counter, after.members, after.finished) == (2, before.members, before.finished)
+
+
+async def test_each_key_of_a_gate_is_restored_with_its_override_and_its_deadline(world):
+    def states():
+        return [(status.phase, status.epoch, status.deadline_ms) for status in (opened.status(), closed.status())]
+
+    replica, opened, closed = await Replica(world).lead(), world.handle("gate/g/r1"), world.handle("gate/g/r2")
+    await replica.apply("gate/g", keyed=True, timeout="1h")
+    opened.open()
+    closed.close()
+    await replica.notice("gate/g")
+    before = states()
+    await lose_data(world)
+    assert states() == before
+
+
+async def test_each_key_that_was_reset_learns_again_which_pods_it_waits_for(world):
+    def missing():
+        return [[each.id for each in world.handle(f"barrier/b/{key}").status().missing] for key in "ab"]
+
+    replica = await Replica(world).lead()
+    await replica.apply("barrier/b", keyed=True, expected=2)
+    for key in "ab":
+        world.handle(f"barrier/b/{key}").arrive("test")
+        world.add_pod(key, arrive_barrier=f"b/{key}")
+    await replica.notice("barrier/b")
+    await world.wait(counting.LIST_SPACING)
+    for key in "ab":
+        world.handle(f"barrier/b/{key}").reset()
+    assert missing() == [[], []]
+    await replica.notice("barrier/b")
+    await world.wait(counting.LIST_SPACING)
+    assert missing() == [["uid-a"], ["uid-b"]]

@@ -92,7 +92,8 @@ async def test_a_namespace_with_an_object_has_a_user_and_others_have_none(guarde
         assert secret(stage, "bystander") == {}
 
 
-async def test_users_that_redis_has_lost_are_created_again_with_their_passwords(guarded: Server) -> None:
+async def test_users_that_redis_has_lost_are_created_again_with_their_passwords(guarded, monkeypatch):
+    monkeypatch.setattr("konductor_core.controller.tenants.tenancy.USERS_INTERVAL", 0.2)
     async with Stage(guarded.url) as stage, stage.controller():
         await label(stage, "etl")
         url = await connected(stage)
@@ -332,3 +333,17 @@ async def test_the_annotation_clears_only_its_own_namespace(guarded):
             body = {"metadata": {"annotations": {"konductor.io/clear-redis": "true"}}}
             await stage.api._send("PATCH", f"/api/v1/namespaces/etl/secrets/{NAME}", body)
             await eventually(lambda: admin.keys("*junk*") == ["konductor:{other}:junk"], "its data is gone")
+
+
+async def test_one_check_creates_every_lost_user_again(guarded, monkeypatch):
+    monkeypatch.setattr("konductor_core.controller.tenants.tenancy.USERS_INTERVAL", 3600)
+    async with Stage(guarded.url) as stage, stage.controller() as controller:
+        await stage.api.add(NAMESPACES, "other")
+        for namespace in ("etl", "other"):
+            await label(stage, namespace)
+            await connected(stage, namespace)
+        with guarded.client(decode_responses=True) as admin:
+            before = admin.acl_list()
+            assert admin.acl_deluser("konductor-etl", "konductor-other") == 2
+            await controller.connection_secrets._repair_users()
+            assert admin.acl_list() == before

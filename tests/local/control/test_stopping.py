@@ -88,3 +88,9 @@ def test_a_run_deletes_the_pod_that_is_replaced_at_a_key(local):
         annotated(job("new", "true"), acquire_mutex="m/k", wait_barrier="b", wait_mode="schedule"),
     )
     assert any("is superseded at mutex/m/k by new-" in line for line in result.lines), result
+
+
+def test_a_run_deletes_the_pod_that_exceeds_max_hold_at_a_key(local):
+    hung = job("hung", "exec sleep 300", job={"backoffLimit": 0})
+    result = local.run(konductor("Mutex", "m", keyed=True, maxHold="1s"), annotated(hung, acquire_mutex="m/k"))
+    assert any("is past the maxHold of mutex/m/k" in line for line in result.lines), result
