@@ -141,6 +141,7 @@ def test_a_namespace_without_the_secret_uses_localhost_and_says_why(cli: Cli) ->
         ),
     ],
 )
+@pytest.mark.extended(after=1)
 def test_a_missing_right_is_named_with_the_way_around_it(
     word: str, text: str, hint: str, cli: Cli, kubectl: Kubectl
 ) -> None:
@@ -239,6 +240,7 @@ def test_a_redis_outside_the_cluster_is_reached_directly(cli: Cli, kubectl: Kube
 
 
 @pytest.mark.parametrize("fault", ["killed", "hangs"])
+@pytest.mark.extended(after=1)
 def test_a_wait_continues_after_its_forward_has_ended_or_leads_nowhere(fault: str, cli: Cli, kubectl: Kubectl) -> None:
     cli.k.barrier("b").define(expected=1)
     waiting = cli.start("barrier", "wait", "b", KONDUCTOR_SOCKET_TIMEOUT="500ms")

@@ -185,6 +185,7 @@ def test_each_missing_command_is_named(fresh_server: FreshServer, tmp_path: Path
 
 
 @pytest.mark.parametrize("command", ["blpop", "smembers", "unlink"])
+@pytest.mark.extended(after=1)
 def test_a_missing_command_of_the_drivers_is_named(fresh_server: FreshServer, tmp_path: Path, command: str) -> None:
     server = fresh_server("valkey")
     result, checks = examined(with_user(server, *acl.tenant("etl"), f"-{command}"), tmp_path)

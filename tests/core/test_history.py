@@ -331,6 +331,7 @@ OBJECTS = ["barrier/b", "barrier/b/k", "mutex/m", "semaphore/s", "gate/g", "once
 
 
 @given(st.dictionaries(st.sampled_from(OBJECTS), EVENTS, max_size=4))
+@pytest.mark.extended
 def test_no_history_is_too_strange(written: dict[str, list[Event]]) -> None:
     """Users can write anything under the keys of their namespace."""
     found = past(

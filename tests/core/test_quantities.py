@@ -27,5 +27,6 @@ def test_anything_else_is_refused(text):
 
 
 @given(st.from_regex(quantities._QUANTITY, fullmatch=True))
+@pytest.mark.extended
 def test_the_parser_agrees_with_the_kubernetes_package(text):
     assert milli(text, "memory", may_be_zero=True) == math.ceil(parse_quantity(text) * 1000)

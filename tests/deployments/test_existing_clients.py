@@ -31,6 +31,7 @@ pytestmark = pytest.mark.connections
     ],
     ids=str,
 )
+@pytest.mark.extended(after=1)
 def test_every_verb_works_with_the_login_and_database_of_a_client(made, options):
     server = made(TcpServer, "valkey")
     options = {"port": server.port, "password": PASSWORD, "db": 3, **options}

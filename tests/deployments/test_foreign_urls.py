@@ -22,6 +22,7 @@ pytestmark = pytest.mark.connections
         "unix:{socket}?password={password}&db=2",
     ],
 )
+@pytest.mark.extended(after=1)
 def test_a_url_of_another_library_has_the_same_login_and_database(made, form):
     server = made(TcpServer, "valkey")
     url = form.format(password=ESCAPED, port=server.port, socket=server.socket)

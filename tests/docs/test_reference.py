@@ -84,7 +84,8 @@ def test_the_reference_is_what_the_commands_say() -> None:
 @pytest.mark.parametrize("path, command", [pytest.param(*each, id=each[0]) for each in commands()])
 def test_every_command_is_documented_with_an_example(path: str, command: click.Command) -> None:
     assert command.help
-    assert any(f"\n$ {line}\n" in _section_of(path) for line in example_lines())
+    section = _section_of(path)
+    assert any(f"\n$ {line}\n" in section for line in example_lines())
     example: Any = getattr(command, "example", "")
     assert path in example or f"status {path.split()[1]}" in example, f"{path} has no example of itself"
 

@@ -53,6 +53,7 @@ def test_a_killed_runner_leaves_no_process(local: Local, mark: str, mounts: tupl
 
 
 @pytest.mark.parametrize("after", ["Valkey", "created", "ready"])
+@pytest.mark.extended(after=1)
 def test_a_runner_killed_while_it_starts_leaves_no_process(local: Local, mark: str, after: str) -> None:
     run = local.start(
         job(f"work-{mark}", STUBBORN.format(mark=mark), job={"completions": 4, "parallelism": 4}),

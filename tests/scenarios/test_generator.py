@@ -12,7 +12,7 @@ from tests.e2e.scenarios.table import TABLE
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-@pytest.mark.extended(after=1)
+@pytest.mark.extended
 def test_every_two_values_that_go_together_meet(seed):
     values = [(dimension, name) for dimension in TABLE for name in TABLE[dimension]]
     valid = {pair for pair in combinations(values, 2) if len(dict(pair)) == 2 and not conflict(dict(pair))}

@@ -10,7 +10,7 @@ import pytest
 from konductor_core import Konductor
 from tests.scripts.bench import NAMESPACE, Bench
 from tests.support.clocks import AgeingClock, FakeClock
-from tests.support.tiers import SERVERS
+from tests.support.tiers import SERVERS, extended
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -35,7 +35,7 @@ def _no_pod(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name, raising=False)
 
 
-@pytest.fixture(params=("fakeredis", *SERVERS))
+@pytest.fixture(params=(extended("fakeredis"), *SERVERS))
 def bench(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, _no_pod: None) -> Iterator[Bench]:
     if request.param == "fakeredis":
         made = fake_bench(monkeypatch)

@@ -117,6 +117,7 @@ def test_any_printable_text_is_an_arrival_id(bench: Bench, arrival: str) -> None
     assert [each.id for each in barrier.status().arrivals] == [arrival]
 
 
+@pytest.mark.extended
 def test_thousands_of_arrivals_are_listed_up_to_a_bound(real: Bench) -> None:
     barrier = real.barrier(10_001)
     arrivals = {f"pod-{n:05}": real.clock.now_ms() for n in range(5_999)}

@@ -303,6 +303,7 @@ def test_a_barrier_that_is_there_or_was_deleted_is_left(bench: Bench) -> None:
     assert not restore_barrier(bench, before.spec, remains(before))
 
 
+@pytest.mark.extended
 def test_five_thousand_arrivals_come_back_at_once(bench: Bench) -> None:
     arrivals = [{"id": f"job/{n}", "at": n} for n in range(5_000)]
     restore_barrier(

@@ -150,6 +150,7 @@ class GateMachine(ComparingMachine):
         super().teardown()
 
 
+@pytest.mark.extended
 def test_a_gate_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: GateMachine(None), profile(25, 1_000, 20))
 

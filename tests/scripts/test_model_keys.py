@@ -87,6 +87,7 @@ class KeyMachine(SemaphoreMachine):
         super().teardown()
 
 
+@pytest.mark.extended
 def test_a_key_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: KeyMachine(None), profile(20, 1_000, 25))
 

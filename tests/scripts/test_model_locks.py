@@ -67,7 +67,7 @@ MACHINES = pytest.mark.parametrize("machine", [MutexMachine, LeaseMachine, RWMut
 
 
 @MACHINES
-@pytest.mark.extended(after=1)
+@pytest.mark.extended
 def test_a_lock_on_fakeredis_does_what_the_model_does(machine: type[LockMachine]) -> None:
     try_out(lambda: machine(None), profile(20, 600, 25))
 

@@ -100,7 +100,7 @@ class Run:
 
 @pytest.mark.parametrize("on_conflict", ["Queue", "Skip", "KeepNewest", "Replace"])
 @pytest.mark.parametrize("seed", range(100 if DEEP else 2))
-@pytest.mark.extended(after=4)
+@pytest.mark.extended(after=1)
 def test_members_that_join_leave_and_die(fake, on_conflict, seed):
     fake.kind = Kind.MUTEX
     run = Run(fake, on_conflict, seed)
@@ -113,7 +113,7 @@ def test_members_that_join_leave_and_die(fake, on_conflict, seed):
 
 @pytest.mark.parametrize("on_conflict", ["Queue", "Skip", "KeepNewest", "Replace"])
 @pytest.mark.parametrize("seed", range(100 if DEEP else 2))
-@pytest.mark.extended(after=2)
+@pytest.mark.extended(after=1)
 def test_members_that_hang_under_a_max_hold(fake, on_conflict, seed):
     fake.kind = Kind.MUTEX
     run = Run(fake, on_conflict, seed, max_hold=20)

@@ -235,7 +235,7 @@ class Run:
 
 
 @pytest.mark.parametrize("seed", range(300 if DEEP else 8))
-@pytest.mark.extended(after=2)
+@pytest.mark.extended
 def test_all_features_at_once(fake, seed):
     run = Run(fake, seed)
     steps = {run.comes: 9, run.leaves: 7, run.gives_up: 1, run.dies: 1, run.time_passes: 2, run.has_outage: 1}

@@ -114,6 +114,7 @@ class OnceMachine(ComparingMachine):
         super().teardown()
 
 
+@pytest.mark.extended
 def test_a_once_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: OnceMachine(None), profile(20, 1_000, 20))
 

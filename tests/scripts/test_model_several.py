@@ -174,6 +174,7 @@ class SeveralMachine(ComparingMachine):
         super().teardown()
 
 
+@pytest.mark.extended
 def test_requests_for_several_objects_on_fakeredis() -> None:
     try_out(lambda: SeveralMachine(None), profile(15, 300, 20))
 

@@ -123,6 +123,7 @@ class SharesMachine(ComparingMachine):
                 held_back.add(namespace)
 
 
+@pytest.mark.extended
 def test_shares_on_fakeredis() -> None:
     try_out(lambda: SharesMachine(None), profile(5, 300, 20))
 

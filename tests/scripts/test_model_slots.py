@@ -117,6 +117,7 @@ class SlotMachine(ComparingMachine):
             )
 
 
+@pytest.mark.extended
 def test_slots_and_pauses_on_fakeredis_do_what_the_model_does():
     try_out(lambda: SlotMachine(None), profile(30, 600, 30))
 

@@ -132,6 +132,7 @@ class WaitGroupMachine(ComparingMachine):
         super().teardown()
 
 
+@pytest.mark.extended
 def test_a_wait_group_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: WaitGroupMachine(None), profile(25, 1_000, 20))
 

@@ -78,6 +78,7 @@ class WindowMachine(ComparingMachine):
                 assert (status.in_use, status.holders) == (self.in_window(), ())
 
 
+@pytest.mark.extended
 def test_a_window_on_fakeredis_does_what_the_model_does() -> None:
     try_out(lambda: WindowMachine(None), profile(30, 600, 25))
 

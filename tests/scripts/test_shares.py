@@ -221,6 +221,7 @@ def test_a_try_does_not_pass_a_waiter_that_only_lacks_permits(bench: Bench) -> N
     assert is_refused(bench, "@c/1")
 
 
+@pytest.mark.extended
 def test_thousands_of_waiters_at_a_cap_delay_no_other(real: Bench) -> None:
     semaphore = real.semaphore(200, max_per_namespace=150)
     hold(real, "@a/1", permits=150)

@@ -188,6 +188,7 @@ def test_redis_says_that_the_lease_is_lost(pod: Pod) -> None:
     assert pod.grant("load", "state") == "lost"
 
 
+@pytest.mark.extended
 def test_a_lease_that_could_not_be_renewed_in_time_is_lost_and_reported_once_redis_is_back(
     fragile: Pod, fragile_server: Server
 ) -> None:
@@ -502,7 +503,7 @@ def test_with_no_wait_it_fails_its_hook_holding_nothing_until_all_its_leases_are
 
 @pytest.mark.parametrize("on_lost,state", [("continue", "held"), ("delete-pod", "held"), ("signal", "lost")])
 @pytest.mark.parametrize("api", [(), ("--api", "--no-loopback")])
-@pytest.mark.extended(after=1)
+@pytest.mark.extended
 def test_a_lease_that_redis_has_kept_through_an_outage_is_held_until_the_pod_ends(
     fragile, fragile_server, on_lost, state, api
 ):

@@ -159,6 +159,7 @@ def test_the_load_of_a_semaphore_is_drawn_and_told(k: Konductor) -> None:
 
 
 @given(st.dictionaries(st.sampled_from(OBJECTS), EVENTS, max_size=4))
+@pytest.mark.extended
 def test_any_history_can_be_shown(written: dict[str, list[Event]]) -> None:
     """Users can write anything under the keys of their namespace."""
     histories = {ObjectRef.parse(name, "etl"): events for name, events in written.items()}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -186,6 +187,7 @@ OBJECTS = st.fixed_dictionaries(
 
 @given(kind=KINDS, sent=OBJECTS, old=OBJECTS, operation=st.sampled_from(["CREATE", "UPDATE"]))
 @settings(max_examples=250, suppress_health_check=[HealthCheck.too_slow])
+@pytest.mark.extended
 def test_an_object_of_any_shape_gets_a_verdict(
     kind: tuple[str, str], sent: dict[str, Any], old: dict[str, Any], operation: str
 ) -> None:

@@ -81,6 +81,7 @@ def test_rows_outlive_their_key_and_not_their_object(cli: Cli, valkey_server: Se
 
 
 @pytest.mark.parametrize("key, kept", [(None, 250), ("k", 1_000)])
+@pytest.mark.extended(after=1)
 def test_the_history_is_bounded_and_says_so(cli: Cli, key: str | None, kept: int) -> None:
     cli.k.semaphore("s").define(3, keyed=bool(key))
     semaphore = cli.k.semaphore("s", key=key)

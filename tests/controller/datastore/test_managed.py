@@ -27,6 +27,7 @@ SERVERS = {
 
 
 @pytest.mark.parametrize("options", SERVERS.values(), ids=SERVERS)
+@pytest.mark.extended(after=1)
 async def test_without_administrative_commands_it_connects_pods_and_names_what_is_missing(fresh_server, options):
     server = fresh_server(options=options)
     async with Stage(server.url) as stage, stage.controller(tenancy="shared") as controller:

@@ -152,6 +152,7 @@ async def test_a_pod_that_waits_long_for_a_lock_is_told_its_place(any_server: Se
 
 
 @pytest.mark.parametrize("wanted", ["mutex/stagin", "semaphore/staging", "lease/stagin"])
+@pytest.mark.extended(after=1)
 async def test_a_wrong_name_or_kind_is_not_repaired_by_a_second_lock(any_server, wanted):
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(M, "staging", {})

@@ -63,6 +63,7 @@ async def test_pods_whose_barrier_opened_while_no_controller_ran_are_scheduled_a
 
 
 @pytest.mark.parametrize("kind", [Kind.BARRIER, Kind.WAITGROUP, Kind.GATE, Kind.ONCE])
+@pytest.mark.extended(after=1)
 async def test_an_unscheduled_pod_counts_as_waiting(any_server: Server, kind: Kind) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(kind, "x", {"expected": 1} if kind is Kind.BARRIER else {})
