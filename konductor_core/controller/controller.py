@@ -21,6 +21,7 @@ from konductor_core.controller.datastore.store import Store
 from konductor_core.controller.datastore.usage import Usage
 from konductor_core.controller.installation.claim import Claim
 from konductor_core.controller.leader import Leader
+from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.objects.gates import GateController
 from konductor_core.controller.objects.limits import ObjectLimit
 from konductor_core.controller.objects.projection import EVICTS
@@ -131,9 +132,8 @@ class Controller:
         self.restore = Restore(view, store, self.faults, degraded=self._degraded, add=add, restored=self._restored)
         self.events = EventWriter(api, store, settings.instance)
         self.ledger = Ledger(view, api, store.system, lambda: bool(self.redis_check.outage))
-        self.gates = GateController(
-            view, api, store, self.ledger.pods_of, add=add, notices=notices, kinds=settings.gate_kinds
-        )
+        self.facts = FactReader(view, api, store, self.ledger.pods_of, settings.gate_kinds)
+        self.gates = GateController(view, store, self.facts, add=add, notices=notices)
         self.object_limit = ObjectLimit(settings.object_quota, notices, add)
         self.reconciler = Reconciler(
             view,
@@ -250,6 +250,7 @@ class Controller:
                     *(self.queue, self.restore, self.connection_secrets, self.redis_tls, self.quotas, self.gates),
                     *(self.sweep, self.reclaim, self.arrivals, self.scheduling_gates, self.lost_leases),
                     *(
+                        self.facts,
                         self.long_waits,
                         self.pod_origins,
                         self.pod_failures,

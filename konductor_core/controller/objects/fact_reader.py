@@ -1,0 +1,181 @@
+"""Reads the facts that conditions are evaluated from, and reports when they change.
+
+A *dependent* is a gate or a pod that has conditions. Its *targets* are the objects that those conditions name.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.controller.watches.gate_subjects import GateSubjects
+from konductor_core.errors import InvalidInput
+from konductor_core.gates import evaluate as gates
+from konductor_core.gates.facts import FACTS, Fact, fact_of
+from konductor_core.kube_client import Scope
+from konductor_core.pods.annotations import PREFIX
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.kube_objects import KubeJob
+from konductor_core.work.attempts import Attempt
+from konductor_core.work.superseded import workload_fact
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Collection, Iterable
+
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.watches.view import Namespace, Pod, View
+    from konductor_core.kube_client import KubernetesClient
+    from konductor_core.values.api_kinds import ApiKind
+
+__all__ = ["FactReader"]
+
+_OURS: Final = frozenset(Kind)
+
+
+class FactReader:
+    """Serves all dependents from one set of watches.
+
+    Each function in `listeners` gets every dependent of which a target may have changed. `known_pods` returns what the
+    ledger has under the uid of a Job or a pod. `kinds` are the further kinds allowed.
+    """
+
+    def __init__(
+        self,
+        view: View,
+        api: KubernetesClient,
+        store: Store,
+        known_pods: Callable[[str], Awaitable[list[Attempt]]],
+        kinds: Collection[ApiKind],
+    ) -> None:
+        self._view = view
+        self._api = api
+        self._store = store
+        self._known_pods = known_pods
+        self._targets: dict[ObjectRef, frozenset[ObjectRef]] = {}
+        self._dependents: defaultdict[ObjectRef, dict[ObjectRef, None]] = defaultdict(dict)
+        """The dependents of each target, the oldest first."""
+        self._places: dict[ObjectRef, frozenset[tuple[str, str]]] = {}
+        """The pairs of a kind and a namespace that are watched for each dependent."""
+        self._watchers: Counter[tuple[str, str]] = Counter()
+        self._subjects = GateSubjects(api, view.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed)
+        self.listeners: list[Callable[[ObjectRef], None]] = []
+        view.pods.listeners.append(self._pod_changed)
+        view.namespaces.listeners.append(self._namespace_changed)
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        await self._subjects.run()
+
+    def follow(self, dependent: ObjectRef, targets: Iterable[ObjectRef]) -> None:
+        """Replace the targets whose changes are reported for a dependent. This starts no watch."""
+        for target in self._targets.pop(dependent, ()):
+            del self._dependents[target][dependent]
+            if not self._dependents[target]:
+                del self._dependents[target]
+        if parents := frozenset(target.parent for target in targets):
+            self._targets[dependent] = parents
+        for target in parents:
+            self._dependents[target][dependent] = None
+
+    def watch(self, dependent: ObjectRef, targets: Iterable[ObjectRef]) -> None:
+        """Replace the targets that are watched for a dependent. Konductor's own objects need no watch."""
+        places = frozenset((target.kind, target.namespace) for target in targets if target.kind not in _OURS)
+        if places == self._places.get(dependent, frozenset()):
+            return
+        before = set(self._watchers)
+        self._watchers -= Counter(self._places.pop(dependent, ()))
+        if places:
+            self._places[dependent] = places
+            self._watchers.update(places)
+        if before != self._watchers.keys():
+            self._subjects.want(set(self._watchers))
+
+    def changed(self, target: ObjectRef) -> None:
+        """Report the dependents of an object. Call this for every snapshot of one of Konductor's objects."""
+        for dependent in self._dependents.get(target, ()):
+            for listener in self.listeners:
+                listener(dependent)
+
+    async def read(self, targets: Iterable[ObjectRef], home: str, *, fresh: bool) -> dict[ObjectRef, Fact]:
+        """Return the states of the existing targets, for a dependent in the namespace `home`.
+
+        A watch may lag behind. `fresh` states are read from the API, as a decision that cannot be undone needs them.
+        """
+        facts = {}
+        for target in targets:
+            fact = await self._fact(target, home, fresh=fresh)
+            if fact is not None:
+                facts[target] = fact
+        return facts
+
+    def _kind_changed(self, kind: str) -> None:
+        for target in self._dependents:
+            if target.kind == kind:
+                self.changed(target)
+
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        for pod in filter(None, (before, after)):
+            if pod.wanted.acquires or (pod.attempt and pod.attempt.is_ended_by_konductor):
+                self.changed(key)
+                self.changed(ObjectRef("Job", key.namespace, pod.job))
+
+    def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
+        if (before and before.gates_from) != (after and after.gates_from):
+            for target in [each for each in self._dependents if each.namespace == name]:
+                self.changed(target)
+
+    async def _fact(self, target: ObjectRef, home: str, *, fresh: bool) -> Fact | None:
+        """Return the state of an object for a dependent in the namespace `home`, or None if it does not exist."""
+        namespace = self._view.namespaces.items.get(target.namespace)
+        if target.namespace != home and namespace and not gates.may_look(namespace.gates_from, home):
+            return gates.forbidden(target, home)
+        if target.kind == "Service":
+            return await self._subjects.service(target, fresh=fresh)
+        if target.kind in FACTS:
+            return await (self._fetched(target) if fresh else self._seen(target))
+        if target.kind not in _OURS:
+            return await self._subjects.resource(target, fresh=fresh)
+        try:
+            status = await self._store.glance(target)
+        except InvalidInput as error:  # the object is not keyed, or has no key without a name
+            return Fact(str(error))
+        return None if status is None else fact_of(status)
+
+    async def _seen(self, target: ObjectRef) -> Fact | None:
+        """Return the last known state of a workload."""
+        if not self._subjects.covers(target):
+            return await self._fetched(target)
+        found = self._view.workloads.items.get(target)
+        if found is None:
+            return None
+        pods = await self._known_pods(found.uid)
+        if "Failed" in found.fact.states or any(pod.is_ended_by_konductor for pod in pods):
+            return await self._fetched(target)
+        return found.fact
+
+    async def _fetched(self, target: ObjectRef) -> Fact | None:
+        """Return the present state from the API: the known one may be that of an object that was replaced since."""
+        body = await self._api.get(target)
+        if body is None:
+            return None
+        pods = await self._pods_of(KubeJob(body)) if target.kind == "Job" else []
+        if pods is None:
+            return Fact("Terminating", detail="the end of a deleted pod is not known yet")
+        return await self._store.run(workload_fact(target.kind, body, pods))
+
+    async def _pods_of(self, job: KubeJob) -> list[Attempt] | None:
+        """Return the present pods of a Job, and deleted ones that the ledger knows. None if the watch of pods lags."""
+        is_coordinated = any(name.startswith(PREFIX) for name in job.template.annotations)
+        if not is_coordinated and not await self._known_pods(job.uid):
+            return []
+        labels = (job.spec.get("selector") or {}).get("matchLabels") or {}
+        scope = Scope("Pod", job.namespace, ",".join(f"{name}={value}" for name, value in labels.items()))
+        listed, _ = await self._api.snapshot(scope, Attempt.read)
+        pods = {pod.uid: pod for pod in listed if pod and pod.job_uid == job.uid}
+        known = await self._known_pods(job.uid)
+        for seen in self._view.pods.items.values():
+            if seen.job_uid == job.uid and seen.uid not in pods and seen.wanted.acquires and not seen.ended:
+                return None
+        for pod in known:
+            pods[pod.uid] = pods[pod.uid].after(pod) if pod.uid in pods else pod
+        return list(pods.values())
