@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 __all__ = [
     "GATES_FROM",
     "Verdict",
+    "check_condition",
     "forbidden",
     "is_news",
     "judge",
@@ -74,7 +75,7 @@ def judge(spec: GateSpec, namespace: str, facts: Mapping[ObjectRef, Fact], befor
     needs_action = False
     for condition in spec.conditions:
         reference = reference_of(condition, namespace)
-        check, hopeless = _check(condition, reference, facts.get(reference), namespace)
+        check, hopeless = check_condition(condition, reference, facts.get(reference), namespace)
         is_superseded = facts[reference].is_superseded if reference in facts else reference in superseded
         checks.append(replace(check, is_superseded=is_superseded and not check.met))
         needs_action |= hopeless and not is_superseded
@@ -93,7 +94,7 @@ def is_news(status: GateStatus, verdict: Verdict) -> bool:
     return status.asked_ms is not None or shown != (verdict.phase, verdict.met, verdict.reason, verdict.checks)
 
 
-def _check(condition: Condition, reference: ObjectRef, fact: Fact | None, home: str) -> tuple[Check, bool]:
+def check_condition(condition: Condition, reference: ObjectRef, fact: Fact | None, home: str) -> tuple[Check, bool]:
     """Return the state of a condition, and whether it can no longer be met."""
     met, hopeless, message = False, False, ABSENT
     if fact is not None:

@@ -50,6 +50,9 @@ class Fact:
     """What to do if the object's kind cannot be read."""
     conditions: Mapping[str, Fact] | None = None
     """Of a further kind: the state of each status condition, by its type in lower case."""
+    is_deleting: bool = False
+    run: str = ""
+    """Of a Job: the run of its pods."""
 
     def about(self, state: str) -> Fact:
         """Return the fact that decides on one state. As in kubectl, the case of a status condition does not matter."""

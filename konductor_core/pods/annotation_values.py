@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from typing import Final, TypeVar
 
 from konductor_core.errors import InvalidInput, quoted
+from konductor_core.models.gate import Condition
 from konductor_core.pods.annotations import PREFIX, Annotation
 from konductor_core.values.amounts import MODE_PERMITS, amount_of
 from konductor_core.values.durations import to_ms, to_text
@@ -29,6 +30,7 @@ PLACEHOLDER: Final = re.compile(r"\$\((POD_NAME|POD_UID|NODE_NAME)\)")
 """A variable in the name of a holder."""
 
 _WORD: Final = re.compile(r"\S{1,1000}")
+_TIMEOUT_SUFFIX: Final = re.compile(r":\d\w*[smhdw]$")
 _Choice = TypeVar("_Choice", bound=str | None)
 
 Target = tuple[str, str]
@@ -117,6 +119,19 @@ class Values(Mapping[str, str]):
                 else:
                     found[target] = MODE_PERMITS["write"] if kind is Kind.RWMUTEX else 1
         return tuple(found.items())
+
+    def conditions(self, annotation: Annotation) -> tuple[Condition, ...]:
+        """Return a list of conditions, as koncli spells those of a gate."""
+        conditions = []
+        for entry in self.words(annotation):
+            try:
+                conditions.append(Condition.parse(entry))
+            except InvalidInput as error:
+                message = f"annotation {annotation}: {error.message}"
+                if _TIMEOUT_SUFFIX.search(entry):  # the other waits take a timeout there
+                    message += f", and a timeout as {Annotation.WAIT_TIMEOUT}"
+                raise InvalidInput(message) from None
+        return tuple(conditions)
 
     def namespace(self, annotation: Annotation) -> str:
         """Return the name of one namespace, empty for none."""

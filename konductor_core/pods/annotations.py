@@ -79,6 +79,16 @@ class Annotation(StrEnum):
         """The name without its prefix."""
         return self.removeprefix(PREFIX)
 
+    WAIT_FOR = (
+        "wait-for",
+        "conditions like `job/name`, `service/name` or `kind.group/name=Condition`, several with commas",
+        (
+            "The pod stays unscheduled until all of these conditions are met at the same time, whatever its "
+            "`wait-mode`. Each new pod is judged by the present state, but a revision that has passed a Job never "
+            "waits for that Job again. A failed Job does not fail the pod. Names may have variables."
+        ),
+        "job/migrate-42, service/db",
+    )
     WAIT_BARRIER = (
         "wait-barrier",
         "`name` or `name:timeout`, several with commas",
@@ -108,7 +118,8 @@ class Annotation(StrEnum):
         "a duration",
         (
             "Timeout of each wait that names none of its own. By default a wait has no timeout. "
-            "A wait that times out fails the pod."
+            "A wait that times out fails the pod. For a pod that waits unscheduled, as with `wait-for`, see "
+            "`wait-mode`."
         ),
         "2h",
     )
@@ -271,7 +282,8 @@ class Annotation(StrEnum):
         "text of up to 253 bytes, also with variables",
         (
             "The run that the pod belongs to, for example a night. It is the key of each keyed barrier, gate, wait "
-            "group and once that the pod names without a key: in annotations, with koncli and in the library."
+            "group and once that the pod names without a key: in annotations, with koncli and in the library. With "
+            "`wait-for`, the pod does not accept a Job of another run."
         ),
         "$(scheduled:%Y-%m-%d)",
     )

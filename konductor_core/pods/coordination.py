@@ -19,6 +19,7 @@ from konductor_core.values.names import COUNT_MAX, PRIORITY_MAX, check_holder, s
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from konductor_core.models.gate import Condition
     from konductor_core.values.quantities import Amount
 
 __all__ = ["Acquire", "Arrive", "Coordination", "Target", "Wait", "WaitMode"]
@@ -90,9 +91,12 @@ class Coordination:
 
     `renews` is false if what the pod acquires only counts as a start, which nothing renews or releases. `hold_until`
     is `job`, or the barrier that ends the pod's hold, with the run in place of a key; empty without a hold.
+    `conditions` are those of `wait-for`, which time out after `conditions_timeout_ms`.
     """
 
     inject: bool = True
+    conditions: tuple[Condition, ...] = ()
+    conditions_timeout_ms: int | None = None
     waits: tuple[Wait, ...] = ()
     wait_mode: WaitMode = "init"
     acquires: tuple[Acquire, ...] = ()
@@ -124,7 +128,7 @@ class Coordination:
     @property
     def asks(self) -> bool:
         """True if the pod asks for any coordination."""
-        return bool(self.waits or self.acquires or self.arrives or self.api)
+        return bool(self.conditions or self.waits or self.acquires or self.arrives or self.api)
 
     @property
     def keeper(self) -> bool:
@@ -135,6 +139,11 @@ class Coordination:
     def is_unscheduled(self) -> bool:
         """True if the pod waits and acquires before it is scheduled."""
         return self.wait_mode == "schedule" and bool(self.waits or self.acquires)
+
+    @property
+    def is_gated(self) -> bool:
+        """True if the pod gets the scheduling gate. With `wait-mode: init`, only its `conditions` are awaited there."""
+        return self.is_unscheduled or bool(self.conditions)
 
     @property
     def adds_containers(self) -> bool:
@@ -184,7 +193,10 @@ class Coordination:
         timeout_ms = values.duration(Annotation.WAIT_TIMEOUT)
         permits = values.count(Annotation.PERMITS, default=1, minimum=1, maximum=COUNT_MAX)
         namespace = values.namespace(Annotation.ACQUIRE_NAMESPACE)
+        conditions = values.conditions(Annotation.WAIT_FOR)
         found = cls(
+            conditions=conditions,
+            conditions_timeout_ms=timeout_ms if conditions else None,
             waits=tuple(
                 Wait(kind, name, timeout_ms if own_ms is None else own_ms, key=key)
                 for kind, annotation in WAITS.items()
@@ -284,8 +296,8 @@ _COUNTED: Final = {Kind.SEMAPHORE: ACQUIRES[Kind.SEMAPHORE]}
 def _refuse_unused(values: Values, found: Coordination) -> None:
     """Raise `InvalidInput` for a setting without the annotation that it applies to."""
     for settings, used, by in (
-        ((Annotation.WAIT_TIMEOUT,), found.waits, WAITS),
-        ((Annotation.WAIT_MODE,), found.waits or found.acquires, {**WAITS, **ACQUIRES}),
+        ((Annotation.WAIT_TIMEOUT,), found.conditions or found.waits, WAITS),
+        ((Annotation.WAIT_MODE,), found.conditions or found.waits or found.acquires, {**WAITS, **ACQUIRES}),
         (_HOLDING, found.acquires, ACQUIRES),
         ((Annotation.ACQUIRE_NAMESPACE,), found.acquires or found.api, ACQUIRES),
         ((Annotation.PERMITS,), any(each.kind is Kind.SEMAPHORE for each in found.acquires), _COUNTED),

@@ -1,9 +1,9 @@
-"""Keys and runs in annotations that look like a typo."""
+"""Keys, runs and conditions in annotations that look like a typo."""
 
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import quoted
 from konductor_core.pods.annotation_values import Values
@@ -14,6 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 __all__ = ["doubts"]
+
+_LOWEST_PORT: Final = 80
+"""From this number on, the value of a Service's condition is more likely meant as a port."""
 
 
 def doubts(annotations: Mapping[str, str]) -> list[str]:
@@ -27,6 +30,10 @@ def doubts(annotations: Mapping[str, str]) -> list[str]:
 def _of(annotation: Annotation, values: Values) -> Iterator[str]:
     if annotation in WAITS.values():
         yield from (key_doubt(split_timeout(entry)[0]) for entry in values.words(annotation))
+    elif annotation is Annotation.WAIT_FOR:
+        for condition in values.conditions(annotation):
+            if condition.type == "Service" and (condition.value or 0) >= _LOWEST_PORT:
+                yield f"{condition}:{condition.value} needs {condition.value} ready endpoints; leave out a port"
     elif annotation in ARRIVES.values():
         yield from map(key_doubt, values.words(annotation))
     elif annotation in ACQUIRES.values():

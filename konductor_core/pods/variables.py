@@ -38,12 +38,13 @@ _TEXTS: Final = (Annotation.RUN, Annotation.ARRIVAL_ID)
 
 _LISTS: Final = frozenset((*WAITS.values(), *ACQUIRES.values(), *ARRIVES.values(), Annotation.HOLD_UNTIL))
 """The annotations that name objects, with variables in their keys."""
+_REPLACED: Final = (*_TEXTS, *_LISTS, Annotation.WAIT_FOR)
 _WITH_AMOUNTS: Final = (Annotation.ACQUIRE_SEMAPHORE, Annotation.ACQUIRE_RWMUTEX)
 
 
 def need_schedule(annotations: Mapping[str, object]) -> bool:
     """Return whether the annotations of a pod have the variable `$(scheduled…)`."""
-    return any("$(scheduled" in str(annotations.get(name)) for name in (*_TEXTS, *_LISTS))
+    return any("$(scheduled" in str(annotations.get(name)) for name in _REPLACED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,14 +63,20 @@ class Variables:
         values = Values(self.annotations)
         if not values.flag(Annotation.INJECT, default=True):
             return dict(self.annotations)
-        found = [name for name in (*_TEXTS, *_LISTS) if name in values]
+        found = [name for name in _REPLACED if name in values]
         return {**self.annotations, **{str(name): self._replace(name, values[name]) for name in found}}
+
+    def value_of(self, annotation: Annotation) -> str:
+        """Return one of the pod's annotations with values in place of variables. Raises `InvalidInput`."""
+        return self._replace(annotation, Values(self.annotations)[annotation])
 
     def _replace(self, annotation: Annotation, text: str) -> str:
         def value(match: re.Match[str]) -> str:
             try:
                 if annotation in _TEXTS:
                     return self._value(match)
+                if annotation is Annotation.WAIT_FOR:
+                    return join_key("", self._value_in_name(match)).removeprefix("/")
                 _check_place(match, annotation)
                 return join_key("", self._value(match)).removeprefix("/")
             except InvalidInput as error:
@@ -79,6 +86,10 @@ class Variables:
             begin = "$(scheduled" if annotation in _WITH_AMOUNTS else "$("
             text = text.replace(f"={begin}", f"%3D{begin}")
         return _VARIABLE.sub(value, text.strip())
+
+    def _value_in_name(self, variable: re.Match[str]) -> str:
+        """Return the value of a variable that may stand in the name of an object."""
+        return self._value(variable)
 
     def _value(self, variable: re.Match[str]) -> str:
         """Return the value of a variable. Errors continue a sentence that begins with the variable."""
@@ -140,6 +151,11 @@ class TemplateVariables(Variables):
     def _value(self, variable: re.Match[str]) -> str:
         super()._value(variable)
         word = f"_variable{len(self._variables)}_"
+        self._variables[word] = variable[0]
+        return word
+
+    def _value_in_name(self, variable: re.Match[str]) -> str:
+        word = self._value(variable).replace("_", "0x")  # a name has no underscores
         self._variables[word] = variable[0]
         return word
 

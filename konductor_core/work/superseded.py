@@ -10,19 +10,20 @@ from konductor_core.flows.holds import TendedHold, Verdict, judge_barrier, read_
 from konductor_core.flows.maintenance.upkeep import note_hold
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading.snapshots import glance
-from konductor_core.gates.facts import FACTS, Fact
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.work.attempts import Attempt
 from konductor_core.work.jobs import Job
 from konductor_core.work.outcomes import fatal_waits, is_job_superseded, real_successes
+from konductor_core.work.subjects import subject_fact
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
     from konductor_core.flows.maintenance.upkeep import Expected
     from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.gates.facts import Fact
     from konductor_core.models import Failure, Status
     from konductor_core.values.shapes import Json
 
@@ -106,7 +107,7 @@ def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
 
 def workload_fact(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[Fact]:
     """Return the state of a Pod, a Deployment, or a Job with its `pods`. What Konductor has stopped is no success."""
-    fact = FACTS[kind](body)
+    fact = subject_fact(kind, body)
     job = Job.of(body) if kind == "Job" and pods else None
     if job:
         done = real_successes(job, pods)

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from konductor_core.gates.evaluate import GATES_FROM
-from konductor_core.gates.facts import FACTS, resource_fact
 from konductor_core.models import SPECS
 from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE
 from konductor_core.values.guests import SHARED_WITH, listed
@@ -16,6 +15,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.kube_objects import KubeObject, moment_ms
 from konductor_core.work.pods import Pod
+from konductor_core.work.subjects import subject_fact
 
 if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact
@@ -116,7 +116,7 @@ class GateSubject:
     def of(cls, kind: str, body: Mapping[str, Any]) -> GateSubject:
         """Return the object in an answer of the API."""
         subject = KubeObject({"metadata": body.get("metadata")})  # the rest of a further kind may have any form
-        return cls(subject.ref(kind), subject.version, FACTS.get(kind, resource_fact)(body), subject.uid)
+        return cls(subject.ref(kind), subject.version, subject_fact(kind, body), subject.uid)
 
 
 Workload = GateSubject

@@ -30,6 +30,11 @@ def check_pod(wanted: Coordination, spec: Json) -> None:
             f"annotation {annotation} {quoted(wanted.arrives[0].name)} counts when the pod succeeds, which "
             f"restartPolicy Always prevents: use OnFailure or Never, or {Annotation.ARRIVE_ON}: start"
         )
+    if wanted.conditions and spec.get("nodeName"):
+        raise InvalidInput(
+            f"annotation {Annotation.WAIT_FOR} cannot hold back a pod that names its node: "
+            "replace spec.nodeName with a nodeSelector for kubernetes.io/hostname"
+        )
     if wanted.is_unscheduled and spec.get("nodeName"):
         raise InvalidInput(
             f"annotation {Annotation.WAIT_MODE} 'schedule' cannot hold back a pod that names its node: "
@@ -142,6 +147,8 @@ _ARRIVING: Final = {Kind.BARRIER: "arrives at", Kind.WAITGROUP: "is done in"}
 def summary(wanted: Coordination) -> str:
     """Return one line that describes the pod's coordination, for the annotation `status`."""
     parts = []
+    if wanted.conditions:
+        parts.append(f"waits unscheduled for {', '.join(map(str, wanted.conditions))}")
     if wanted.is_unscheduled:
         parts.append(f"waits unscheduled for {', '.join(each.id for each in (*wanted.waits, *wanted.acquires))}")
     elif wanted.waits:
@@ -210,6 +217,8 @@ def overrun(wanted: Coordination, deadline_s: object, *, ends: str) -> str | Non
     timeouts = [] if unscheduled else [wait.timeout_ms for wait in wanted.waits]
     if wanted.acquires and not unscheduled:
         timeouts.append(wanted.acquire_timeout_ms)
+    if wanted.conditions and ends != "the pod":
+        timeouts.append(wanted.conditions_timeout_ms)
     known = [ms for ms in timeouts if ms is not None]
     if len(known) == len(timeouts) and sum(known) < deadline_s * SECOND:
         return None

@@ -2,7 +2,8 @@
 
 A pod with annotations gets
 
-- its waits as init containers, or with `wait-mode: schedule` a scheduling gate;
+- with `wait-for` a scheduling gate;
+- its other waits as init containers, or with `wait-mode: schedule` a scheduling gate;
 - after its own init containers: the keeper as a native sidecar, the acquire, the arrivals on start;
 - in all its containers: variables for the identity, and with a keeper the shared volume;
 - in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
@@ -18,13 +19,16 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput
+from konductor_core.pods.annotation_values import Values
 from konductor_core.pods.annotations import (
     COORDINATED_LABEL,
     DONE_INDEXES,
+    ENABLED_LABEL,
     POOL,
     PREFIX,
     SCHEDULING_GATE,
     STOPPED,
+    TRUE,
     WORK,
     Annotation,
 )
@@ -78,7 +82,7 @@ if TYPE_CHECKING:
     from konductor_webhook.injection.containers import Defaults
     from konductor_webhook.injection.environment import PodJob
 
-__all__ = ["Injection", "inject"]
+__all__ = ["Injection", "inject", "only_waits_for"]
 
 
 MAX_CONTAINERS: Final = 1_000
@@ -135,7 +139,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     plain = {name: value for name, value in plain.items() if name not in {WORK, POOL, STOPPED}}
     plain |= work_annotations(metadata, job)
     variables = environment({**metadata, "annotations": plain}, wanted, job, defaults.installation)
-    connected = _with_variables(spec, wanted, variables, defaults)
+    connected = _with_variables(spec, _with_connect(wanted, plain, defaults.namespace), variables, defaults)
     if not wanted.asks:
         warned = tuple(f"konductor: {each}" for each in (*unknown_containers(wanted, spec), *starved(spec)))
         return Injection(_with(pod, plain, _with_volumes(connected)), wanted, warned)
@@ -167,6 +171,19 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     found += filter(None, (exit_code_warning(changed, wanted), results_warning(changed, wanted)))
     warned = tuple(f"konductor: {each}" for each in (*found, *moved_mounts(injected)))
     return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(wanted)}, injected), wanted, warned)
+
+
+def only_waits_for(annotations: Json) -> bool:
+    """Tell if `wait-for` and its settings are a pod's only annotations of Konductor."""
+    settings = {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS}
+    return Values(annotations).keys() - settings == {Annotation.WAIT_FOR}
+
+
+def _with_connect(wanted: Coordination, annotations: Json, namespace: Json) -> Coordination:
+    """Keep the password of Redis from a pod that would not get it without `wait-for`. `namespace` may be unknown."""
+    if only_waits_for(annotations) and namespace and mapping(namespace, "labels").get(ENABLED_LABEL) not in TRUE:
+        return replace(wanted, connect=())
+    return wanted
 
 
 def _resources(spec: Json, wanted: Coordination, defaults: Defaults) -> tuple[tuple[Amount, ...], list[str]]:
@@ -272,7 +289,7 @@ def _with_containers(spec: Json, builder: Builder) -> Json:
         changed["initContainers"] = containers
     if wanted.keeper:
         changed["containers"] = [with_mount(each, RUN_MOUNT, spec) for each in named(spec, "containers", "spec.")]
-    if wanted.is_unscheduled:
+    if wanted.is_gated:
         gates = items(spec, "schedulingGates", "spec.")
         if not any(gate.get("name") == SCHEDULING_GATE for gate in gates):
             changed["schedulingGates"] = [*gates, {"name": SCHEDULING_GATE}]

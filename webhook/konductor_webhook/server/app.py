@@ -19,9 +19,11 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, gene
 
 from konductor_core.errors import InvalidInput, KonductorError
 from konductor_core.values.installation import ID_NAMESPACE
+from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import mapping
 from konductor_webhook.admit import gate_search, is_new_pod, mutate, validate
 from konductor_webhook.injection.environment import PodJob
+from konductor_webhook.injection.inject import only_waits_for
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.review import Verdict, answer, read
 from konductor_webhook.server.budget import Budget
@@ -154,6 +156,9 @@ class Server:
                 job = await self.jobs.of(request.namespace, request.object)
         await self._read_installation()
         defaults = await self._with_limits(request)
+        with suppress(InvalidInput):
+            if only_waits_for(KubeObject(request.object).annotations):
+                defaults = await self._with_namespace(request, defaults)
         if self.objects is not None:
             with suppress(InvalidInput):
                 defaults = replace(defaults, windows=await self.objects.with_window(request.namespace, request.object))
@@ -226,13 +231,15 @@ class Server:
         """Return the defaults for a template, with the metadata of its namespace if the API provides it."""
         if request.kind not in TEMPLATES or request.operation == "DELETE":
             return self.defaults
-        defaults = await self._with_limits(request)
+        return await self._with_namespace(request, await self._with_limits(request))
+
+    async def _with_namespace(self, request: Request, defaults: Defaults) -> Defaults:
         if self.namespaces is None:
             return defaults
         try:
             namespace = await self.namespaces(request.namespace)
         except ApiError as error:
-            log.warning("namespace %s: %s; the template is checked without it", request.namespace, error)
+            log.warning("namespace %s: %s; the review goes on without it", request.namespace, error)
             return defaults
         return replace(defaults, namespace=mapping(namespace or {}, "metadata"))
 

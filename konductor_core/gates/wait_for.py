@@ -1,0 +1,69 @@
+"""Decides whether a pod with `wait-for` may start. Pure.
+
+Its conditions are checked as those of a gate are. But no result is final, because a corrected Job may follow a failed
+one. And the leftovers of an earlier release meet no condition.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+
+from konductor_core.gates.evaluate import check_condition, reference_of
+from konductor_core.gates.facts import Fact
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from konductor_core.models import Check, Condition
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["Outlook", "Unmet", "is_remembered", "unmet_conditions"]
+
+Outlook = Literal["pending", "absent", "failed"]
+
+_REPLICATED: Final = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
+
+
+class Unmet(NamedTuple):
+    """A condition that keeps a pod waiting.
+
+    With the `outlook` "pending", the object may yet meet the condition. With "absent" someone has to create the object,
+    and with "failed" to replace it.
+    """
+
+    check: Check
+    outlook: Outlook
+
+    def describe(self, namespace: str) -> str:
+        """Return the object and its state, for a pod in this namespace: `job/migrate: Running, 0/1 completions`."""
+        return f"{self.check.ref.relative_to(namespace)}: {self.check.message}"
+
+
+def is_remembered(condition: Condition) -> bool:
+    """Tell if a revision has to pass a condition only once. That a Job has ended stays true after its deletion."""
+    return condition.type == "Job" and condition.wanted != "Running"
+
+
+def unmet_conditions(
+    conditions: Iterable[Condition], namespace: str, run: str, facts: Mapping[ObjectRef, Fact]
+) -> list[Unmet]:
+    """Return the conditions for which a pod of this namespace and run has to wait."""
+    unmet = []
+    for condition in conditions:
+        target = reference_of(condition, namespace)
+        fact = facts.get(target)
+        outlook: Outlook = "pending"
+        if fact is None:
+            outlook = "absent"
+        elif fact.is_deleting:
+            fact = Fact("Terminating")
+        elif run and fact.run and fact.run != run:
+            fact, outlook = Fact(f"not of run {run}", detail=f"but of run {fact.run}"), "absent"
+        elif condition.type in _REPLICATED and fact.states and not fact.amount:
+            fact = Fact("scaled to zero")
+        check, is_hopeless = check_condition(condition, target, fact, namespace)
+        if not check.met:
+            check = replace(check, is_superseded=bool(fact and fact.is_superseded))
+            unmet.append(Unmet(check, "failed" if is_hopeless else outlook))
+    return unmet
