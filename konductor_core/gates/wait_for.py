@@ -29,11 +29,12 @@ class Unmet(NamedTuple):
     """A condition that keeps a pod waiting.
 
     With the `outlook` "pending", the object may yet meet the condition. With "absent" someone has to create the object,
-    and with "failed" to replace it.
+    and with "failed" to replace it. `word` is the object's state without its counts.
     """
 
     check: Check
     outlook: Outlook
+    word: str = ""
 
     def describe(self, namespace: str) -> str:
         """Return the object and its state, for a pod in this namespace: `job/migrate: Running, 0/1 completions`."""
@@ -65,5 +66,7 @@ def unmet_conditions(
         check, is_hopeless = check_condition(condition, target, fact, namespace)
         if not check.met:
             check = replace(check, is_superseded=bool(fact and fact.is_superseded))
-            unmet.append(Unmet(check, "failed" if is_hopeless else outlook))
+            unmet.append(
+                Unmet(check, "failed" if is_hopeless else outlook, fact.about(condition.wanted).word if fact else "")
+            )
     return unmet

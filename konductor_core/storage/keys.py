@@ -32,6 +32,7 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   TTL 60 s, kept by the controller
     konductor:{ns}:shortages              string  JSON: holds whose next pod lacks room; TTL 60 s, likewise
     konductor:{ns}:idle                   string  JSON: suspended Jobs, and finished pods that run on; likewise
+    konductor:{ns}:gated                  string  JSON: pods with unmet conditions of `wait-for`; likewise
     konductor:{ns}:origins                hash    pod -> JSON of its workload; TTL 7 days, kept by the controller
     konductor:{ns}:evaluated              string  the gate evaluated last
     konductor:{ns}:pulse                  string  when a controller last reached Redis, the end of the grace period
@@ -216,6 +217,11 @@ def origins(namespace: str) -> str:
 def obstacles(namespace: str) -> str:
     """Return the key of the controller's note on pods that cannot start."""
     return _of(namespace, "obstacles")
+
+
+def gated(namespace: str) -> str:
+    """Return the key of the note on pods whose `wait-for` is not met."""
+    return _of(namespace, "gated")
 
 
 def idle(namespace: str) -> str:

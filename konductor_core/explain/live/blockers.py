@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
+    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Failure, Status
 
 __all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]
@@ -85,7 +86,9 @@ class Root(NamedTuple):
 
 
 Node: TypeAlias = "Wait | Closed | FailedWork | Held | Root"
-Evidence: TypeAlias = "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Held | Closed | str"
+Evidence: TypeAlias = (
+    "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Held | Closed | Unmet | str"
+)
 
 
 class Blockers:
@@ -195,7 +198,9 @@ class Blockers:
         objects = [node for node in nodes if isinstance(node, Closed)]
         is_local = len({node.ref.namespace for node in objects}) == 1
         leases = [self.graphs[node.ref.namespace].held.get(node.ref) for node in objects]
-        if leases[0] and (not waits or (is_local and all(leases))):  # the reduction has found that one can proceed
+        # The reduction has found that one holder can proceed, unless a holder waits for a Job, which it cannot follow.
+        is_reduced = is_local and all(leases) and not any(wait.ref.kind in WORKLOADS for wait in waits)
+        if leases and leases[0] and (not waits or is_reduced):
             return self._at("held", objects[0], *leases[0])
         if not waits:
             return self._at("superseded" if is_superseded(self.status(objects[0].ref)) else "stopped", objects[0])
@@ -209,12 +214,8 @@ class Blockers:
 
     def _needed(self, node: Node) -> Iterable[Node]:
         match node:
-            case Wait() if node in self._deadlocked:
-                return [self._deadlocked[node]]
             case Wait():
-                graph = self.graphs[node.ref.namespace]
-                parts = [part for part in graph.together(node) if _lacks(graph, part)] or [node]
-                return [Closed(part.ref, part.namespace if graph.is_passed(part) else None) for part in parts]
+                return self._of_wait(node)
             case FailedWork():
                 return self._of_failed(node)
             case Closed() if is_superseded(self.status(node.ref)):
@@ -224,6 +225,29 @@ class Blockers:
             case Held():
                 return self._of_holder(self.graphs[node.ref.namespace], node)
         return ()
+
+    def _of_wait(self, wait: Wait) -> list[Node]:
+        if wait in self._deadlocked:
+            return [self._deadlocked[wait]]
+        if wait.condition:
+            return self._of_unmet(wait.ref, wait.condition)
+        graph = self.graphs[wait.ref.namespace]
+        parts = [part for part in graph.together(wait) if _lacks(graph, part)] or [wait]
+        return [Closed(part.ref, part.namespace if graph.is_passed(part) else None) for part in parts]
+
+    def _of_unmet(self, target: ObjectRef, condition: Unmet) -> list[Node]:
+        """Return what keeps a condition of `wait-for` from being met. If nothing more is known, that is the root."""
+        graph, check = self.graphs[target.namespace], condition.check
+        if target in graph.statuses and check.state in PENDING_STATES and self._is_closed(target):
+            return [Closed(target)]
+        if target.kind == "Job" and condition.outlook == "failed" and (reports := graph.failures_of(target.name)):
+            return [FailedWork(ref, failure.shown, failure) for ref, failure in reports]
+        if target.kind in WORKLOADS and condition.outlook == "pending":
+            if target.kind == "Job" and (job := graph.suspended.get(target.name)):
+                return [self._suspended(graph.namespace, job)]
+            if blockers := self._of_work(graph.namespace, target.name):
+                return blockers
+        return [self._root(_root_type(condition), graph.namespace, condition.describe(graph.namespace), condition)]
 
     def _of_failed(self, work: FailedWork) -> list[Node]:
         ref, name, failure = work
@@ -409,6 +433,14 @@ def _located(namespace: str, name: str) -> tuple[str, str]:
     """Return the namespace and the own name of a pod or holder that is called so in `namespace`."""
     guest, own = split_guest(name)
     return guest or namespace, own
+
+
+def _root_type(condition: Unmet) -> RootType:
+    if condition.check.is_superseded:
+        return "superseded"
+    if condition.outlook == "pending":
+        return "stopped" if condition.check.remedy else "running"
+    return condition.outlook
 
 
 def _idle(status: BarrierStatus | WaitGroupStatus) -> RootType:

@@ -19,6 +19,7 @@ from konductor_core.explain.live.remedies import (
     Remedy,
     ending_waits,
     is_outdated,
+    meeting,
     recovery,
     remedies_of,
     without_waiters,
@@ -26,6 +27,7 @@ from konductor_core.explain.live.remedies import (
 from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.flows.reading.shortages import Shortage
+from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import GateStatus, PermitStatus
 from konductor_core.models.base import Model, count, flag, internal, items, moment
 from konductor_core.models.base import text as text_shape
@@ -160,7 +162,10 @@ class Diagnosis:
         else:
             is_timed = root.type == "paused" and resumes_by_itself(statuses[0])
             needs_action = (_TYPES.index(root.type) <= _TYPES.index("stopped") and not is_timed) or bool(failed)
-            remedies = [*remedies_of(graph, root, evidence, behind)]
+            if isinstance(evidence[0], Unmet):
+                remedies = [*meeting(evidence[0])]
+            else:
+                remedies = [*remedies_of(graph, root, evidence, behind)]
             if root.type != "failed" and not is_outdated(remedies):
                 remedies += recovery(self._graph, failed, statuses)
             if not any(isinstance(node, Wait) for node in behind):
@@ -238,6 +243,8 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:
             return sentences.failed(failures, hold)
         case SuspendedJob() | FinishedPod():
             return sentences.idle(first._replace(name=root.name))
+        case Unmet():
+            return f"{first.check.ref.relative_to(root.namespace)} {sentences.not_met(first)}"
         case Shortage():
             return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
     return _described_object(graph, root, first, others)

@@ -10,7 +10,7 @@ from konductor_core.explain.live.graph import counted_as, outstanding, unmet
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.base import Model, count, moment, text
-from konductor_core.models.gate import GateStatus
+from konductor_core.models.gate import WORKLOADS, GateStatus
 from konductor_core.models.permits import PermitStatus
 from konductor_core.models.waitgroup import WaitGroupStatus
 
@@ -155,6 +155,8 @@ class Chain:
     def _reasons(self, ref: ObjectRef, depth: int) -> None:
         """List what keeps an object from being free, or from opening."""
         status = self._graph.statuses.get(ref)
+        if ref.kind in WORKLOADS and self._graph.condition_on(ref) and self._is_new(ref):
+            self._follow_workload(ref.name, depth)
         if status is None or not self._is_new(ref):
             return
         self.obstacles(self._hindered(status), depth)
@@ -171,6 +173,11 @@ class Chain:
                     self._follow(member, depth)
             case GateStatus():
                 self._conditions(status, depth)
+
+    def _follow_workload(self, name: str, depth: int) -> None:
+        holders = sorted(self._graph.names().get(name, ()))
+        for holder in [holder for holder in holders if self._graph.waits_of(holder)][:MISSING_FOLLOWED]:
+            self._follow(holder, depth)
 
     def _hindered(self, status: Status) -> set[str]:
         """Return the pods and Jobs that an object may be waiting for, and that cannot start."""

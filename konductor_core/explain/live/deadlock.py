@@ -270,6 +270,8 @@ class Reduction:
         status = self.graph.statuses.get(ref)
         if status is None or ref in seen:
             return
+        if wait.condition and wait.condition.check.state not in PENDING_STATES:
+            return
         seen.add(ref)
         match status:
             case PermitStatus():

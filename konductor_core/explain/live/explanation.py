@@ -124,8 +124,8 @@ def _usage(status: PermitStatus) -> dict[str, Any]:
 
 
 def bare_name(what: str) -> str:
-    """Return the name of a pod or a Job without the kind that kubectl prints before it."""
-    return re.sub(r"(?i)^(pods?|jobs?(\.batch)?)/", "", what)
+    """Return the name of a pod, a Job or a Deployment without the kind that kubectl prints before it."""
+    return re.sub(r"(?i)^(pods?|jobs?(\.batch)?|deploy|deployments?(\.apps)?)/", "", what)
 
 
 def ref_of(what: str, namespace: str) -> ObjectRef | None:
@@ -148,7 +148,14 @@ def explain(scene: NamespaceSnapshot, what: str) -> Explanation:
     `@team-a/load-1` or `team-a/load-1`; or `load-1`, unless the namespace has such a pod itself.
     """
     graph = WaitGraph(scene)
-    return explain_in(graph, what if what in graph.names() else bare_name(what))
+    name = what if what in graph.names() else bare_name(what)
+    is_only_awaited = _named_by_condition(graph, what) and name not in graph.names()
+    return explain_in(graph, what if is_only_awaited else name)
+
+
+def _named_by_condition(graph: WaitGraph, what: str) -> ObjectRef | None:
+    """Return the object of Kubernetes, such as `service/db`, if `wait-for` waits for it."""
+    return next((ref for ref in graph.listeners if ref.id == what and graph.condition_on(ref)), None)
 
 
 def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Explanation:
@@ -157,6 +164,7 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
     The name is also looked up in the hosts, unless it is an object of the namespace. Where it waits comes first.
     """
     ref, found = None if is_holder else ref_of(what, graph.namespace), []
+    ref = ref or _named_by_condition(graph, what)
     for host in () if ref in graph.refs() else graph.hosts:
         name = holder_in(host.namespace, graph.namespace, what)
         if not is_holder and (shared := ref_of(what, host.namespace)) in host.refs():

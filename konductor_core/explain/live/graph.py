@@ -23,10 +23,12 @@ from konductor_core.values.origins import Origin, Origins, arrival_at
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.obstacles import Obstacle
-    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
     from konductor_core.flows.reading.shortages import Shortage
+    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Check, Holder, Listener, Status, Waiter
     from konductor_core.models.holds import Hold
     from konductor_core.models.objects import Named
@@ -119,6 +121,8 @@ class Wait:
     """The holder of the `koncli exec` inside which it waits, if any."""
     namespace: str = ""
     """The namespace of a guest; empty for the object's own."""
+    condition: Unmet | None = None
+    """Set if the pod waits because of `wait-for`. The object may then be of any kind."""
 
     @property
     def root(self) -> str:
@@ -166,12 +170,7 @@ class WaitGraph:
         self.holds: list[Hold] = []
         for ref, status in self.statuses.items():
             self._add(ref, status)
-        for ref, queue in scene.awaited.waiters.items():
-            if ref not in self.statuses:  # else it was created or deleted between two reads
-                self._queue(ref, queue)
-        for ref, found in scene.awaited.listeners.items():
-            if ref not in self.statuses:
-                self._listen(ref, found)
+        self._add_awaited(scene.awaited)
         self._by_name: dict[str, list[Wait]] = defaultdict(list)
         self._by_request: dict[str, list[Wait]] = defaultdict(list)
         self._held_by: dict[str, list[Held]] = defaultdict(list)
@@ -308,6 +307,25 @@ class WaitGraph:
             wait = Wait(ref, each.holder, each.pod, each.since_ms, each.request, None, each.within, guest)
             self.listeners.setdefault(ref, []).append(wait)
 
+    def _add_awaited(self, awaited: Awaited) -> None:
+        for ref, queue in awaited.waiters.items():
+            if ref not in self.statuses:  # else it was created or deleted between two reads
+                self._queue(ref, queue)
+        for ref, listeners in awaited.listeners.items():
+            if ref not in self.statuses:
+                self._listen(ref, listeners)
+        for pod in awaited.gated:
+            self._add_gated(pod)
+
+    def _add_gated(self, pod: GatedPod) -> None:
+        for index, condition in enumerate(pod.unmet):
+            ref = condition.check.ref
+            if ref.namespace != self.namespace:
+                # A wait belongs to the graph of its `ref`. So this one stays here, and reads `team-b/job/migrate`.
+                ref = ref._replace(kind=f"{ref.namespace}/{ref.kind}", namespace=self.namespace)
+            wait = Wait(ref, pod.name, pod.name, pod.since_ms, f"{pod.name} {index}", condition=condition)
+            self.listeners.setdefault(ref, []).append(wait)
+
     # ------------------------------------------------------------------ queries
 
     @property
@@ -318,7 +336,14 @@ class WaitGraph:
     @property
     def absent(self) -> list[ObjectRef]:
         """Objects that are waited for but do not exist."""
-        return [ref for ref in self.awaited if ref not in self.statuses]
+        return [ref for ref in self.awaited if ref not in self.statuses and not self.condition_on(ref)]
+
+    def condition_on(self, ref: ObjectRef) -> Unmet | None:
+        """Return the state of an object of which only the conditions of `wait-for` tell, such as a Job."""
+        waits = self.waiting_for(ref)
+        if ref in self.statuses or not waits or not all(wait.condition for wait in waits):
+            return None
+        return waits[0].condition
 
     @property
     def failed(self) -> list[ObjectRef]:
@@ -428,6 +453,8 @@ class WaitGraph:
 
     def refused_for(self, ref: ObjectRef) -> list[Obstacle]:
         """Return the Jobs that an object needs to open, and whose pods a quota refuses."""
+        if self.condition_on(ref) and ref.id in self.obstacles:
+            return [self.obstacles[ref.id]]
         status = self.statuses.get(ref)
         if status is None or status.phase not in {"Waiting", "Idle", "Pending"}:
             return []
@@ -473,8 +500,8 @@ class WaitGraph:
         return [wait for wait in self.waits() if members & self.origins.aliases(wait.holder, wait.actor)]
 
     def refs(self) -> list[ObjectRef]:
-        """Return all objects: existing ones, and absent ones that are waited for."""
-        return sorted({*self.statuses, *self.absent})
+        """Return all objects: those with a status, and all others that are waited for."""
+        return sorted({*self.statuses, *self.awaited})
 
 
 class Absent:

@@ -137,6 +137,8 @@ def _longest(graph: WaitGraph, ref: ObjectRef) -> int:
 def _is_endless(graph: WaitGraph, ref: ObjectRef) -> bool:
     """Return whether a wait only ends if a user changes something."""
     match graph.statuses.get(ref):
+        case None if condition := graph.condition_on(ref):
+            return condition.outlook != "pending"
         case None:
             return True
         case PermitStatus() as status if is_paused(status):

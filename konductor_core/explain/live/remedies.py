@@ -35,11 +35,12 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.deadlock import Deadlock
     from konductor_core.explain.live.graph import Held, WaitGraph
     from konductor_core.flows.reading.shortages import Shortage
+    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Failure, Status
     from konductor_core.models.holds import Hold
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Remedy", "ending_waits", "making_room", "recovery", "remedies_of", "without_waiters"]
+__all__ = ["Remedy", "ending_waits", "making_room", "meeting", "recovery", "remedies_of", "without_waiters"]
 
 RemedyType = Literal["logs", "inspect", "repair", "override"]
 
@@ -115,6 +116,20 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
             yield Remedy("see whether its pods run", _kubectl(namespace, "get", "pods"), "inspect")
         case _:
             yield from _of_closed(graph, first.ref)
+
+
+def meeting(condition: Unmet) -> Iterator[Remedy]:
+    """Yield the steps towards a condition of `wait-for`. The pods start by themselves afterwards."""
+    target = condition.check.ref
+    if condition.check.remedy:
+        yield Remedy(condition.check.remedy)
+    elif condition.outlook == "absent":
+        yield Remedy(f"apply the manifest of {target.id}, or correct the pod's annotations")
+    elif condition.outlook == "failed" and target.kind == "Job":
+        yield Remedy(f"see how {target.id} has ended", _kubectl(target.namespace, "logs", target.id), "logs")
+        yield Remedy(f"replace {target.id} with a corrected Job, or roll out a release that waits for another Job")
+    else:
+        yield Remedy(f"see why {target.id} is not {condition.check.state}", _describe(target), "inspect")
 
 
 def _of_closed(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:

@@ -10,7 +10,7 @@ from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
-from konductor_core.models.gate import GateStatus
+from konductor_core.models.gate import AMOUNTS, WORKLOADS, GateStatus
 from konductor_core.models.once import OnceStatus
 from konductor_core.models.pauses import describe_slots
 from konductor_core.models.permits import PermitStatus
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.graph import Held, Part, Wait, WaitGraph
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
+    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Holder, Status
     from konductor_core.models.holds import Hold, HoldPod
     from konductor_core.values.identity import ObjectRef
@@ -44,6 +45,7 @@ __all__ = [
     "idle",
     "lacking",
     "named",
+    "not_met",
     "of_guest",
     "reason",
     "recorded",
@@ -117,6 +119,8 @@ def waiting(graph: WaitGraph, wait: Wait, *, with_reason: bool = True) -> str:
 
 def reason(graph: WaitGraph, wait: Wait) -> str:
     """Describe the state of what is waited for and, in a queue, the place there."""
+    if wait.condition:
+        return f"it {not_met(wait.condition)}"
     is_queued = wait.place is not None and wait.ref in graph.statuses
     return _asking(graph, wait) if is_queued else standing(graph, wait.ref)
 
@@ -297,6 +301,16 @@ def lacking(status: Status) -> str:
     return "; no Job or pod is known to bring them" if isinstance(status, BarrierStatus) else ""
 
 
+def not_met(condition: Unmet) -> str:
+    """Describe the object of a condition, without a subject: `is not Complete (Running, 0/1 completions)`."""
+    check = condition.check
+    if condition.outlook == "absent":
+        return f"is missing ({check.message})"
+    if check.value:
+        return f"has fewer than {check.value} {AMOUNTS.get(check.type, '')} ({check.message})"
+    return f"is not {check.state} ({check.message})"
+
+
 def taking_part(part: Part) -> str:
     """Describe the part that a pod has in a barrier or a wait group."""
     if isinstance(part.who, Failure):
@@ -324,6 +338,8 @@ def headline(graph: WaitGraph, ref: ObjectRef, subject: str, *, with_deadline: b
 def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911, PLR0912 - a table
     """Return what an object is or has, without a subject; nothing if its `_progress` describes it."""
     match status := graph.statuses.get(ref):
+        case None if condition := graph.condition_on(ref):
+            return not_met(condition)
         case None if not graph.is_unused_key(ref):
             return "does not exist yet"
         case BarrierStatus() | WaitGroupStatus() | GateStatus() if is_superseded(status):
@@ -423,6 +439,8 @@ def _step(step: Step) -> str:
     if step.shortage:
         why = without_room(step.shortage)
         return f"{head}, which {step.blocker} holds, and takes up the room that this hold needs ({why})"
+    if step.ref.kind in WORKLOADS:
+        return f"{head}, which needs {step.blocker} to start"
     if step.ref != step.wait.ref:
         head += f", which needs {step.ref.id}"
     cap = f" (namespace {step.wait.namespace or step.ref.namespace} is at its cap)" if step.at_cap else ""

@@ -64,7 +64,8 @@ class History:
 
 def history(events: Mapping[ObjectRef, Sequence[Event]], graph: WaitGraph) -> History:
     """Return the past from the events of objects, each list oldest first, and the present."""
-    refs = {*events, *(wait.ref for wait in graph.waits()), *(held.ref for held in graph.leases())}
+    awaited = [wait.ref for wait in graph.waits() if not wait.condition]  # Jobs and Services have no history here
+    refs = {*events, *awaited, *(held.ref for held in graph.leases())}
     replays = [Replay(ref, events.get(ref, ()), graph) for ref in refs]
     actors = _Actors(replays, graph)
     found = [(each.actor, actors.named(each)) for replay in replays for each in replay.found]

@@ -12,7 +12,7 @@ from konductor_core.flows.maintenance.pod_notes import unknown_among
 from konductor_core.flows.protocol.objects import events, list_objects
 from konductor_core.flows.protocol.records import rows_of, to_record
 from konductor_core.flows.protocol.steps import Call, Flow
-from konductor_core.flows.reading import idle, origins, shortages
+from konductor_core.flows.reading import gated_pods, idle, origins, shortages
 from konductor_core.flows.reading.idle import IdleWork
 from konductor_core.flows.reading.obstacles import Obstacle, parse
 from konductor_core.flows.reading.snapshots import READERS, listeners_of, read_keys, waiters_of
@@ -27,6 +27,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Listener, Status, Waiter
     from konductor_core.values.origins import Origin
@@ -68,7 +69,8 @@ PODS_CHECKED: Final = 100
 class Awaited:
     """The waiters for objects that do not exist: queues in serving order, and waiters for a latch.
 
-    `obstacles` keep pods from starting, or from being created. `shortages` keep holds from going on.
+    `obstacles` keep pods from starting, or from being created. `shortages` keep holds from going on. `gated` are
+    the pods whose `wait-for` is not met.
     """
 
     now_ms: int = 0
@@ -77,6 +79,7 @@ class Awaited:
     obstacles: tuple[Obstacle, ...] = ()
     shortages: tuple[Shortage, ...] = ()
     idle: IdleWork = field(default_factory=IdleWork)
+    gated: tuple[GatedPod, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +122,7 @@ def read_scene(
     contested = _contested(statuses, [*_locks_of_failures(statuses), *guest_locks])
     statuses += yield from _read_idle_keys(statuses, contested)
     awaited = yield from read_awaited(namespace)
+    statuses += yield from _read_idle_keys(statuses, [unmet.check.ref for pod in awaited.gated for unmet in pod.unmet])
     failed_waits = yield from read_failed_waits(statuses)
     unknown = yield from unknown_among(namespace, _pods_in_the_way(statuses)[:PODS_CHECKED])
     pods = yield from origins.read(namespace)
@@ -278,7 +282,8 @@ def read_awaited(namespace: str) -> Flow[Awaited]:
     listeners = {ref: named for ref, rows in listening.items() if (named := listeners_of(rows))}
     without_room = yield from shortages.read(namespace)
     idle_work = yield from idle.read(namespace)
-    return Awaited(int(reply["now"]), waiters, listeners, parse(reply["obstacles"]), without_room, idle_work)
+    gated = yield from gated_pods.read(namespace)
+    return Awaited(int(reply["now"]), waiters, listeners, parse(reply["obstacles"]), without_room, idle_work, gated)
 
 
 def _by_object(rows: list[dict[str, Any]], namespace: str) -> dict[ObjectRef, list[dict[str, Any]]]:

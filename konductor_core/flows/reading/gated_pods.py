@@ -1,0 +1,73 @@
+"""Pods whose `wait-for` is not met. No object in Redis has them as waiters, so the controller notes them."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, get_args
+
+from konductor_core.errors import Unreadable
+from konductor_core.flows.protocol.steps import Command, Flow
+from konductor_core.flows.protocol.unreadable import MISREAD
+from konductor_core.flows.reading.obstacles import printable
+from konductor_core.gates.wait_for import Outlook, Unmet
+from konductor_core.models.gate import CONDITIONS_MAX, Check
+from konductor_core.storage import keys as layout
+from konductor_core.values.durations import WAITER_TTL
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+__all__ = ["GatedPod", "publish", "read"]
+
+MOST_PODS: Final = 1_000
+"""The pods of one namespace that are noted, the oldest first."""
+
+_TEXTS: Final = ("type", "name", "namespace", "state", "key", "message", "remedy")
+
+
+class GatedPod(NamedTuple):
+    """A pod that has waited behind its scheduling gate from `since_ms` on."""
+
+    name: str
+    since_ms: int
+    unmet: tuple[Unmet, ...]
+
+
+def publish(namespace: str, pods: Iterable[GatedPod]) -> Flow[None]:
+    """Replace the note of a namespace. It vanishes after a minute, unless it is published again."""
+    groups: dict[tuple[Unmet, ...], dict[str, int]] = {}
+    for pod in sorted(pods, key=lambda pod: pod.since_ms)[:MOST_PODS]:
+        groups.setdefault(pod.unmet, {})[pod.name] = pod.since_ms
+    note = [{"pods": starts, "unmet": [*map(_encode, unmet)]} for unmet, starts in groups.items()]
+    key = layout.gated(namespace)
+    yield Command(("SET", key, json.dumps(note), "PX", WAITER_TTL) if note else ("UNLINK", key))
+
+
+def read(namespace: str) -> Flow[tuple[GatedPod, ...]]:
+    """Read the note of a namespace. Any pod may write there, so a malformed note counts as none."""
+    try:
+        stored = yield Command(("GET", layout.gated(namespace)))
+    except Unreadable:
+        return ()
+    pods = []
+    try:
+        for group in json.loads(stored or "[]")[:MOST_PODS]:
+            unmet = tuple(map(_decode, group["unmet"][:CONDITIONS_MAX]))
+            pods += [GatedPod(printable(name), int(since_ms), unmet) for name, since_ms in group["pods"].items()]
+    except MISREAD:
+        return ()
+    return tuple(pods[:MOST_PODS])
+
+
+def _encode(unmet: Unmet) -> dict[str, object]:
+    check = unmet.check
+    texts = {name: getattr(check, name) or "" for name in _TEXTS}
+    return {**texts, "value": check.value or 0, "superseded": check.is_superseded, "outlook": unmet.outlook}
+
+
+def _decode(row: dict[str, Any]) -> Unmet:
+    if row["outlook"] not in get_args(Outlook):
+        raise ValueError(row["outlook"])
+    texts = {name: printable(row[name]) for name in _TEXTS}
+    check = Check(**texts, value=int(row["value"]) or None, met=False, is_superseded=bool(row["superseded"]))
+    return Unmet(check, row["outlook"])
