@@ -211,6 +211,9 @@ class KubernetesClient:
         configuration.client_session_kwargs = {"trust_env": False, "read_bufsize": BUFFER}
         configuration.proxy = configuration.proxy or _proxy(configuration.host)
         self._client = ApiClient(configuration)
+        # A watch keeps its connection. In the limited pool of the calls, enough watches would leave none for a call.
+        self._watch_client = ApiClient(configuration)
+        self._watch_client.rest_client.maxsize = 0
         self._agent = agent
         self._granted = granted
         self._backoff = backoff
@@ -222,6 +225,7 @@ class KubernetesClient:
     async def __aexit__(self, *_: object) -> None:
         """Close all connections."""
         await self._client.close()
+        await self._watch_client.close()
 
     async def get(self, ref: ObjectRef, *, within: float = TIMEOUT) -> dict[str, Any] | None:
         """Return an object, or None if it does not exist. `within` is the timeout in seconds."""
@@ -374,7 +378,8 @@ class KubernetesClient:
         try:
             await self._client.update_params_for_auth(headers, [], ["BearerToken"], path, method, body)
             url = self._client.configuration.host + path + (f"?{urlencode(query)}" if query else "")
-            answer = (await self._client.call_api(method, url, headers, body, _request_timeout=limit)).response
+            client = self._watch_client if rule.verb == "watch" else self._client
+            answer = (await client.call_api(method, url, headers, body, _request_timeout=limit)).response
             status = answer.status
             yield answer
         except ApiUnavailable as error:
