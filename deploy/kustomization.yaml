@@ -11,6 +11,7 @@ resources:
 - chart/files/crds/onces.yaml
 - chart/files/crds/waitgroups.yaml
 - chart/files/crds/gates.yaml
+- chart/files/crds/waitrecords.yaml
 - base/admission-policies.yaml
 - base/controller-rbac.yaml
 - base/controller.yaml

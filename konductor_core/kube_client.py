@@ -84,6 +84,8 @@ RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
     "Secret": ("", "secrets"),
     "Service": ("", "services"),
     "EndpointSlice": ("discovery.k8s.io", "endpointslices"),
+    "ControllerRevision": ("apps", "controllerrevisions"),
+    "ReplicaSet": ("apps", "replicasets"),
     "DaemonSet": ("apps", "daemonsets"),
     "Deployment": ("apps", "deployments"),
     "StatefulSet": ("apps", "statefulsets"),
@@ -92,6 +94,7 @@ RESOURCES: Final[Mapping[str, tuple[str, str]]] = {
     "NetworkPolicy": ("networking.k8s.io", "networkpolicies"),
     "MutatingWebhookConfiguration": (_ADMISSION, "mutatingwebhookconfigurations"),
     "ValidatingWebhookConfiguration": (_ADMISSION, "validatingwebhookconfigurations"),
+    "WaitRecord": (GROUP, "waitrecords"),
     **{kind: (GROUP, kind.plural) for kind in Kind},
 }
 """API group and plural name of each kind, all of the version v1. Any other kind is called `PLURAL.VERSION.GROUP`."""
@@ -298,11 +301,15 @@ class KubernetesClient:
         content: Mapping[str, Any],
         labels: Mapping[str, str] | None = None,
         annotations: Mapping[str, str] | None = None,
+        *,
+        owner: Mapping[str, str] | None = None,
     ) -> dict[str, Any]:
         """Create an object with these top-level fields and return it. Raises `Conflict` if the name is taken."""
         group, _ = RESOURCES[ref.kind]
         metadata: dict[str, Any] = {"name": ref.name, "namespace": ref.namespace}
         metadata |= {name: each for name, each in (("labels", labels), ("annotations", annotations)) if each}
+        if owner:
+            metadata["ownerReferences"] = [owner]
         document = {"apiVersion": f"{group}/v1" if group else "v1", "kind": str(ref.kind), "metadata": metadata}
         return await self._call("create", ref.kind, ref.namespace, body={**document, **content})
 

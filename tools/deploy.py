@@ -22,6 +22,7 @@ from typing import Final
 
 import yaml
 
+from konductor_core.models import wait_record
 from konductor_core.models.crd_schema import crds
 from konductor_core.storage import acl
 from konductor_webhook.server.configuration import configurations
@@ -54,6 +55,7 @@ _SOURCE: Final = re.compile(r"^# Source: konductor/templates/(\S+)\n", re.MULTIL
 def manifests() -> dict[str, str]:
     """Return path (from the repository's root) -> text of every generated file in deploy/."""
     definitions = {f"{kind.plural}.yaml": _definition(crd) for kind, crd in crds().items()}
+    definitions[f"{wait_record.PLURAL}.yaml"] = _definition(wait_record.crd())
     files = {f"files/crds/{name}": text for name, text in definitions.items()}
     files["Chart.yaml"] = _KINDS.sub(lambda _: _kinds(), stamped()["deploy/chart/Chart.yaml"])
     files["files/dashboard.json"] = dashboard()

@@ -40,6 +40,13 @@ rules:
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]
     verbs: [get, list, watch]
+  # For konductor.io/wait-for, it records which Jobs each revision of a workload has passed.
+  - apiGroups: [apps]
+    resources: [replicasets, controllerrevisions]
+    verbs: [get]
+  - apiGroups: [konductor.io]
+    resources: [waitrecords]
+    verbs: [get, list, create]
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch]

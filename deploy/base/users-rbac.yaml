@@ -13,7 +13,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [konductor.io]
-    resources: [barriers, gates, leases, mutexes, onces, rwmutexes, semaphores, waitgroups]
+    resources: [barriers, gates, leases, mutexes, onces, rwmutexes, semaphores, waitgroups, waitrecords]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 # Users who may view a namespace may view the Konductor objects in it.
@@ -29,7 +29,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [konductor.io]
-    resources: [barriers, gates, leases, mutexes, onces, rwmutexes, semaphores, waitgroups]
+    resources: [barriers, gates, leases, mutexes, onces, rwmutexes, semaphores, waitgroups, waitrecords]
     verbs: [get, list, watch]
 ---
 # Reads a namespace's connection to Redis, with its password: bind it in that namespace to users without the role `edit`.

@@ -6,11 +6,14 @@ from typing import Literal, NamedTuple
 
 __all__ = ["How", "Use"]
 
-How = Literal["arrives", "waits", "holds", "opens"]
+How = Literal["arrives", "waits", "follows", "holds", "opens"]
 
 
 class Use(NamedTuple):
-    """A job's use of an object, or an object that another one `opens`. `now` is false for what is over or planned."""
+    """A job's use of an object, or an object that another one `opens`. `now` is false for what is over or planned.
+
+    With `wait-for`, a job `follows` another job.
+    """
 
     actor: str
     object: str

@@ -49,6 +49,7 @@ from konductor_core.controller.pods.pulse import Pulse
 from konductor_core.controller.pods.reclaim import Reclaim
 from konductor_core.controller.pods.scheduling_gates import SchedulingGates
 from konductor_core.controller.pods.stop_requests import StopRequests
+from konductor_core.controller.pods.wait_for.conditions import PodConditions
 from konductor_core.controller.tenants.disabled_users import DisabledUsers
 from konductor_core.controller.tenants.guests import Guests
 from konductor_core.controller.tenants.network import RedisPolicy
@@ -153,7 +154,10 @@ class Controller:
         self.holds = Holds(view, api, store, self.ledger, self.faults)
         self.stop_requests = StopRequests(view, api, notices)
         self.pod_failures = PodFailures(view, store, notices)
-        self.scheduling_gates = SchedulingGates(view, api, store, notices, self.metrics.gated, nodes=self._nodes)
+        conditions = PodConditions(api, store, notices, self.facts)
+        self.scheduling_gates = SchedulingGates(
+            view, api, store, notices, self.metrics.gated, nodes=self._nodes, conditions=conditions
+        )
         self.pod_origins = PodOrigins(view, store)
         self.long_waits = LongWaits(view, store, self.faults, notices, stalls=self.stalls, redis=self.redis_check)
         self.lost_leases = LostLeases(view, api, notices, self._nodes)

@@ -26,15 +26,14 @@ _REPLICATED: Final = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
 
 
 class Unmet(NamedTuple):
-    """A condition that keeps a pod waiting.
-
-    With the `outlook` "pending", the object may yet meet the condition. With "absent" someone has to create the object,
-    and with "failed" to replace it. `word` is the object's state without its counts.
-    """
+    """A condition of `wait-for` that keeps a pod waiting."""
 
     check: Check
+    """The condition, and the state of its object."""
     outlook: Outlook
+    """`pending` if the object may yet meet it; `absent` or `failed` if someone must create or replace the object."""
     word: str = ""
+    """The object's state without its counts, such as `Running`. It is empty for a missing object."""
 
     def describe(self, namespace: str) -> str:
         """Return the object and its state, for a pod in this namespace: `job/migrate: Running, 0/1 completions`."""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.commands import unseen
 from konductor_core.errors import InvalidInput
+from konductor_core.gates.evaluate import reference_of
 from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.tools import exit_code_warning
@@ -16,6 +17,7 @@ from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of
 from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, main_phase
+from konductor_core.work.revisions import RevisionRef, revision_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -127,6 +129,8 @@ class Pod:
     exit_code_warning: str = ""
     lingering: tuple[str, ...] = ()
     """The containers that run on after its main containers have ended."""
+    revision: RevisionRef | None = None
+    """Of a pod with `wait-for`."""
 
     @property
     def ended(self) -> bool:
@@ -193,13 +197,14 @@ class Pod:
             restarts=pod.may_restart,
             containers=Containers.of(pod),
             attempt=attempt,
-            origin=_origin(pod, attempt)._replace(run=wanted.run),
+            origin=_origin(pod, attempt)._replace(run=wanted.run, awaits=_awaited(wanted, pod.namespace)),
             failed_wait=_failed_wait(pod),
             stamp=JobStamp.parse(_of_acquirer(pod, JOB_STAMP)),
             role=PodRole.parse(_of_acquirer(pod, HOLD_ROLE)),
             unschedulable=_unschedulable(pod),
             exit_code_warning=exit_code_warning(pod, wanted),
             lingering=_lingering(pod, wanted),
+            revision=revision_of(pod) if wanted.conditions else None,
         )
 
 
@@ -208,6 +213,10 @@ def _wanted(annotations: Mapping[str, str]) -> Coordination:
         return coordination(tuple(annotations.items()))
     except InvalidInput:
         return Coordination()
+
+
+def _awaited(wanted: Coordination, namespace: str) -> tuple[str, ...]:
+    return tuple(reference_of(condition, namespace).relative_to(namespace) for condition in wanted.conditions)
 
 
 def _lingering(pod: KubePod, wanted: Coordination) -> tuple[str, ...]:

@@ -90,7 +90,7 @@ def test_who_may_view_or_edit_a_namespace_may_do_so_with_every_kind() -> None:
         found = named(base(), "ClusterRole", f"konductor-{role}")
         assert found["metadata"]["labels"][f"rbac.authorization.k8s.io/aggregate-to-{role}"] == "true"
         (rule,) = found["rules"]
-        assert set(rule["resources"]) == {kind.plural for kind in SPECS}
+        assert set(rule["resources"]) == {kind.plural for kind in SPECS} | {"waitrecords"}
         assert set(rule["verbs"]) == verbs
 
 

@@ -245,11 +245,11 @@ securityContext:
     {{- end }}
 {{- end }}
 
-{{/* The resources of all kinds, as the definitions' files are called: `barriers, semaphores`. */}}
+{{/* The resources of the kinds that users create, as the definitions' files are called: `barriers, semaphores`. */}}
 {{- define "konductor.kinds" -}}
 {{- $names := list }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $names = append $names (base $path | trimSuffix ".yaml") }}
 {{- end }}
-{{- join ", " $names }}
+{{- without $names "waitrecords" | join ", " }}
 {{- end }}

@@ -13,7 +13,7 @@ metadata:
     {{- end }}
 rules:
   - apiGroups: [konductor.io]
-    resources: [{{ include "konductor.kinds" $ }}]
+    resources: [{{ include "konductor.kinds" $ }}, waitrecords]
     verbs: [{{ join ", " $verbs }}]
 {{- end }}
 ---

@@ -93,7 +93,13 @@ def _fitting(text: str) -> str:
     return text if len(text) <= 22 else f"{text[:11]}…{text[-10:]}"
 
 
-_VERBS: Final = {"arrives": "arrives at", "waits": "waits for", "holds": "holds", "opens": "opens"}
+_VERBS: Final = {
+    "arrives": "arrives at",
+    "waits": "waits for",
+    "follows": "waits for",
+    "holds": "holds",
+    "opens": "opens",
+}
 
 
 class _Merged(NamedTuple):
@@ -104,14 +110,16 @@ class _Merged(NamedTuple):
 
 def _merged(uses: list[Use], states: dict[str, tuple[str, str]]) -> _Merged:
     """Replace many jobs that do the same by the first of them."""
-    objects = {use.object for use in uses} | {use.actor for use in uses if use.how == "opens"}
+    followed = {use.object for use in uses if use.how == "follows"}
+    objects = {use.object for use in uses if use.how != "follows"} | {use.actor for use in uses if use.how == "opens"}
     doing: dict[str, list[Use]] = defaultdict(list)
     for use in uses:
         doing[use.actor].append(use)
     alike: dict[object, list[str]] = defaultdict(list)
     for actor, own in doing.items():
         state = states.get(actor, ("", ""))[1]
-        alike[(actor if actor in objects else "", state, *(use._replace(actor="") for use in own))].append(actor)
+        is_unique = actor in objects or actor in followed
+        alike[(actor if is_unique else "", state, *(use._replace(actor="") for use in own))].append(actor)
     kept: list[Use] = []
     counts: dict[str, int] = {}
     for actors in alike.values():
@@ -123,7 +131,9 @@ def _merged(uses: list[Use], states: dict[str, tuple[str, str]]) -> _Merged:
 
 def _direction(use: Use) -> tuple[str, str]:
     """Return what comes first and what depends on it. A job depends on a lock, and those that wait on its holder."""
-    return (use.object, use.actor) if use.how == "waits" or (use.how == "holds" and not use.now) else use[:2]
+    if use.how in {"waits", "follows"} or (use.how == "holds" and not use.now):
+        return use.object, use.actor
+    return use.actor, use.object
 
 
 class _Layout:

@@ -11,6 +11,7 @@ from koncli.ui.uses import Use
 from koncli.ui.views import timeline
 from koncli.ui.views.graph import draw
 from koncli.ui.views.shares import share_of
+from koncli.ui.views.wait_for import between_jobs, recorded_uses, unmet_states
 from konductor_core.explain.live.graph import failures, is_superseded, unmet
 from konductor_core.explain.live.sentences import counted
 from konductor_core.explain.past.runs import PAUSE
@@ -60,14 +61,16 @@ def view(
     if run and run.end_ms is not None and query.get("run"):
         objects = {use.object for use in done}
         uses = done | {use for use in _conditions(state) if use.object in objects}
+        uses.update(recorded_uses(state, job_of, run.name))
         states = _past_shares(run.activities) | _past_states(run, origins, job_of, is_over=is_over)
     else:
         present = set(_present(state, job_of))
-        uses = present | done | {*_conditions(state), *planned}
+        uses = present | done | {*_conditions(state), *planned, *recorded_uses(state, job_of)}
         states = _past_shares(state.past.activities)
         states |= _past_states(run, origins, job_of, is_over=is_over) if run else {}
-        states |= _states(state, present, job_of)
+        states |= unmet_states(state) | _states(state, present, job_of)
         states |= {job: (phase.lower(), phase) for job, phase in ended.items() if states.get(job) != _SUPERSEDED}
+    uses = set(map(between_jobs, uses))
     shown |= {"is_over": is_over, "uses": uses, "stuck": [cause for cause in state.causes if cause.needs_action]}
     return {"drawing": draw(uses, states), **shown}
 

@@ -85,7 +85,8 @@ class LongWaits:
         used = self._view.namespaces_in_use(ENABLED_LABEL)
         if self._redis.refusal or self._stalls.undefined() or await self._store.has_awaited(used):
             return used
-        return used & self._stalls.namespaces(LONG)
+        gated = {key.namespace for key, pod in self._view.pods.items.items() if pod.gates and pod.wanted.conditions}
+        return used & (gated | self._stalls.namespaces(LONG))
 
     async def _check(self, namespace: str) -> None:
         awaited = await self._store.run(read_awaited(namespace))
@@ -97,6 +98,9 @@ class LongWaits:
                 statuses.append(status)
         graph = WaitGraph(NamespaceSnapshot(namespace, tuple(statuses), awaited))
         absent = {ref: max(_seconds(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
+        for wait in graph.waits():
+            if wait.condition and wait.condition.outlook == "absent":
+                absent[wait.ref] = max(absent.get(wait.ref, 0.0), _seconds(graph, wait))
         self._stalls.note_undefined(namespace, absent)
         await self._report(graph)
 
@@ -105,7 +109,8 @@ class LongWaits:
         told, known = self._told.pop(graph.namespace, set()), self._told[graph.namespace]
         room, diagnoses = EVENTS_AT_ONCE, dict[object, Diagnosis]()
         for wait in sorted(graph.waits(), key=lambda each: each.since_ms):
-            seconds, is_defined = _seconds(graph, wait), wait.ref in graph.statuses
+            # With `wait-for`, the pod has had an Event about a missing object from the start.
+            seconds, is_defined = _seconds(graph, wait), bool(wait.condition) or wait.ref in graph.statuses
             pod = self._pod_of(wait)
             if pod is None or seconds < (LONG if is_defined else LONG_IF_UNDEFINED):
                 continue

@@ -378,7 +378,7 @@ def _asker_for(pod: Pod, installation: str) -> _Asker | None:
         log.warning("%s: cannot be scheduled: %s", pod.key, error)
         return None
     order = pod.created_ms, len(pod.version), pod.version
-    return _Asker(pod, wanted, request, order, is_ready=not wanted.waits)
+    return _Asker(pod, wanted, request, order, is_ready=not (wanted.conditions or wanted.waits))
 
 
 def _asks(asker: _Asker) -> bool:

@@ -2,6 +2,8 @@
 
 Until then it uses no resources. No kubelet can fail such a pod, so the controller does when a wait fails, unless the
 pod always restarts. After a timeout it fails only the pod of a CronJob, which would hold up all later runs.
+
+In either mode, the conditions of `wait-for` must be met before the pod asks for permits or is scheduled.
 """
 
 from __future__ import annotations
@@ -9,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.pods.wait_for.conditions import PodConditions
     from konductor_core.controller.watches.nodes import UnreadyNodes
     from konductor_core.controller.watches.view import View
     from konductor_core.kube_client import KubernetesClient
@@ -44,6 +47,8 @@ log = logging.getLogger(__name__)
 
 CHECK_INTERVAL: Final = 45.0
 """Maximum seconds between checks of a waiting pod: fewer than for which it counts as a waiter after each."""
+RESYNC_INTERVAL: Final = 600.0
+"""The same for a pod that waits only for conditions. The watches report their changes."""
 
 
 @dataclass(slots=True)
@@ -51,12 +56,14 @@ class _WaitingPod:
     """A pod with Konductor's scheduling gate.
 
     `since_ms` is its creation. `cycles` has the last opened cycle of each barrier at the first check. `reported` has
-    the messages of its Events. `counted_at` has the objects that may count it as a waiter.
+    the messages of its Events. `counted_at` has the objects that may count it as a waiter. The annotations count
+    as they were when the pod was `first_seen`.
     """
 
     uid: str
     wanted: Coordination
     since_ms: int
+    first_seen: Pod
     cycles: dict[ObjectRef, int] = field(default_factory=dict)
     reported: set[str] = field(default_factory=set)
     counted_at: set[ObjectRef] = field(default_factory=set)
@@ -74,6 +81,7 @@ class SchedulingGates:
         waited: Histogram,
         *,
         nodes: UnreadyNodes,
+        conditions: PodConditions,
     ) -> None:
         self._view = view
         self._api = api
@@ -81,6 +89,8 @@ class SchedulingGates:
         self._notices = notices
         self._waited = waited
         self._queue = object_queue(self._work, workers=8, spacing=0.02)
+        self._conditions = conditions
+        conditions.listeners.append(self._queue.add)
         self.permits = PodPermits(view, api, store, notices, self._queue.add, nodes=nodes)
         self._waiting: dict[ObjectRef, _WaitingPod] = {}
         self._left: dict[ObjectRef, list[_WaitingPod]] = {}
@@ -101,6 +111,7 @@ class SchedulingGates:
             self._queue.add(key)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.permits.run())
+            tasks.create_task(self._conditions.run())
             tasks.create_task(self._queue.run())
 
     def note(self, key: ObjectRef, status: Status | None) -> None:
@@ -128,7 +139,9 @@ class SchedulingGates:
             self._end_wait(key)
             try:
                 wanted = after.coordination
-                self._waiting[key] = _WaitingPod(after.uid, wanted, after.created_ms)
+                if wanted.conditions and not wanted.is_unscheduled:  # its init containers do the rest
+                    wanted = replace(wanted, waits=(), acquires=())
+                self._waiting[key] = _WaitingPod(after.uid, wanted, after.created_ms, after)
             except InvalidInput as error:
                 log.warning("%s: cannot be scheduled: %s", key, error)
                 return
@@ -136,6 +149,7 @@ class SchedulingGates:
 
     def _end_wait(self, key: ObjectRef) -> None:
         pod = self._waiting.pop(key, None)
+        self._conditions.forget(key)
         if pod and pod.counted_at:
             # In the queue this follows a check that is under way, which could count the pod again.
             self._left.setdefault(key, []).append(pod)
@@ -159,12 +173,33 @@ class SchedulingGates:
         acquires, state = bool(pod.wanted.acquires), self.permits.state(pod.uid)
         if not acquires or state == Code.ABSENT:  # else the waits had ended before the pod asked
             closed = [wait for wait in pod.wanted.waits if not await self._is_open(key, pod, wait)]
-            if closed:
-                return await self._report_late(key, pod, closed)
+            delays = [await self._report_late(key, pod, closed)] if closed else []
+            if (delay := await self._await_conditions(key, pod)) is not None:
+                delays.append(delay)
+            if delays:
+                return min(delays)
             self.permits.ask(pod.uid)
         if not acquires or state in {Code.GRANTED, TAKEN}:
             await self._remove_gate(key, pod)
         return None
+
+    async def _await_conditions(self, key: ObjectRef, pod: _WaitingPod) -> float | None:
+        """Return the seconds until the next check of a pod's `wait-for`, or None if the pod has passed it."""
+        if not pod.wanted.conditions:
+            return None
+        if self._waiting.get(key) is not pod:  # it has ended during this check
+            return 0.0
+        unmet = await self._conditions.unmet(pod.first_seen)
+        if not unmet:
+            return None
+        if (timeout_ms := pod.wanted.conditions_timeout_ms) is None:
+            return RESYNC_INTERVAL
+        left_ms = pod.since_ms + timeout_ms - await self._store.now_ms(key.namespace)
+        if left_ms > 0:
+            return min(RESYNC_INTERVAL, left_ms / SECOND)
+        names = ", ".join(condition.check.ref.relative_to(key.namespace) for condition in unmet)
+        await self._time_out(key, pod, unmet[0].check.ref, f"has waited {about(timeout_ms)} for {names}")
+        return RESYNC_INTERVAL
 
     async def _is_open(self, key: ObjectRef, pod: _WaitingPod, wait: Wait) -> bool:
         target = await self._store.resolve(wait.ref(key.namespace), pod.wanted.run)
@@ -193,10 +228,13 @@ class SchedulingGates:
                 continue
             target = await self._store.resolve(wait.ref(key.namespace), pod.wanted.run)
             message = f"has waited {about(wait.timeout_ms)} for {target.id}, which has not opened"
-            await self._report(key, pod, target, "WaitTimedOut", message)
-            if await self._is_of_cron_job(key):
-                await self._fail(key, pod, "WaitTimedOut", message)
+            await self._time_out(key, pod, target, message)
         return left
+
+    async def _time_out(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, message: str) -> None:
+        await self._report(key, pod, target, "WaitTimedOut", message)
+        if await self._is_of_cron_job(key):
+            await self._fail(key, pod, "WaitTimedOut", message)
 
     async def _is_of_cron_job(self, key: ObjectRef) -> bool:
         found = self._view.pod(key)
@@ -234,7 +272,8 @@ class SchedulingGates:
         self._view.pods.put_reply(key, Pod.of(body), earlier=found)
         waited_ms = await self._store.now_ms(key.namespace) - pod.since_ms
         self._waited.observe(max(0, waited_ms) / SECOND)
-        ended = ", ".join(each.id for each in (*pod.wanted.waits, *pod.wanted.acquires))
+        objects = [target.id for target in (*pod.wanted.waits, *pod.wanted.acquires)]
+        ended = ", ".join([*map(str, pod.wanted.conditions), *objects])
         log.info("%s: scheduling gate removed after %s: it has waited for %s", key, about(waited_ms), ended)
 
     async def _report(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str) -> None:

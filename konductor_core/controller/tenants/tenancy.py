@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.script_rights import ScriptRights
     from konductor_core.controller.tenants.network import RedisPolicy
-    from konductor_core.controller.watches.view import Namespace, Resource, View
+    from konductor_core.controller.watches.view import Namespace, Pod, Resource, View
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.settings.config import Settings
 
@@ -162,6 +162,7 @@ class ConnectionSecrets:
         self.problem = ""
         """Why namespaces cannot be connected, for the status of this replica; else empty."""
         view.resources.listeners.append(self._resource_changed)
+        view.pods.listeners.append(self._pod_changed)
         view.namespaces.listeners.append(self._namespace_changed)
 
     async def run(self) -> None:
@@ -211,6 +212,10 @@ class ConnectionSecrets:
 
     def _resource_changed(self, key: ObjectRef, _before: Resource | None, _after: Resource | None) -> None:
         if key.namespace not in self._logins:
+            self._queue.add(key.namespace)
+
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, _after: Pod | None) -> None:
+        if before is None and key.namespace in self._view.pods.standalone and key.namespace not in self._logins:
             self._queue.add(key.namespace)
 
     def _secret_changed(self, namespace: str, _before: _Seen | None, after: _Seen | None) -> None:

@@ -66,11 +66,12 @@ class GateKinds:
         """The resource of each kind as a gate spells it, or why it cannot be read."""
 
     def want(self, kinds: set[str]) -> None:
-        """Keep these kinds discovered, and no others."""
+        """Keep these kinds discovered. Others stay known if they are readable, so that the next pod does not wait."""
         if kinds - self._wanted:
             self.refresh()
         for kind in self.known.keys() - kinds:
-            del self.known[kind]
+            if isinstance(self.known[kind], Fact):
+                del self.known[kind]
         self._wanted = kinds
 
     def refresh(self) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.models import SPECS
-from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE
+from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE, Annotation
 from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
@@ -221,6 +221,28 @@ class Resources(Table[ObjectRef, Resource]):
         super().put(key, value, silently=silently)
 
 
+class Pods(Table[ObjectRef, Pod]):
+    """The pods. `standalone` counts in each namespace those that use Konductor without any resource."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.standalone: Counter[str] = Counter()
+
+    def put(self, key: ObjectRef, value: Pod | None, *, silently: bool = False) -> None:
+        """Store a pod, or remove it if `value` is None. `silently` calls no listeners."""
+        self.standalone[key.namespace] += _is_standalone(value) - _is_standalone(self.items.get(key))
+        if not self.standalone[key.namespace]:
+            del self.standalone[key.namespace]
+        super().put(key, value, silently=silently)
+
+
+def _is_standalone(pod: Pod | None) -> bool:
+    """An awaited Job may have only a run. Like any annotated pod, it cannot start without the namespace's Secret."""
+    if pod is None or not pod.labelled:
+        return False
+    return Annotation.WAIT_FOR in pod.annotations or Annotation.RUN in pod.annotations
+
+
 class Namespaces(Table[str, Namespace]):
     """The namespaces. `invitations` counts for each guest the namespaces that are shared with it."""
 
@@ -239,11 +261,12 @@ class Namespaces(Table[str, Namespace]):
 class View:
     """All tables. `synced` is true once everything was listed and the watches report all changes.
 
-    `pods` has those that concern Konductor, `workloads` what is in the namespaces that undecided gates name.
+    `pods` has those that concern Konductor, `workloads` what is in the namespaces that undecided gates and
+    waiting pods name.
     """
 
     resources: Resources = field(default_factory=Resources)
-    pods: Table[ObjectRef, Pod] = field(default_factory=Table)
+    pods: Pods = field(default_factory=Pods)
     workloads: Table[ObjectRef, GateSubject] = field(default_factory=Table)
     namespaces: Namespaces = field(default_factory=Namespaces)
     synced: bool = False
@@ -276,7 +299,7 @@ class View:
     def namespaces_in_use(self, label: str) -> set[str]:
         """Return the namespaces with a resource of Konductor, with `label` set to "true", or with an invitation.
 
-        Ending ones are left out.
+        A pod with `wait-for` or a run counts like an invitation. Ending ones are left out.
         """
         return {name for name in self.namespaces.items if self.is_in_use(name, label)}
 
@@ -287,7 +310,8 @@ class View:
             return False
         switch = found.labels.get(label)
         is_sharing = bool(found.shared_with) or namespace in self.namespaces.invitations
-        return namespace in self.resources.counts or switch in TRUE or (is_sharing and switch not in FALSE)
+        is_needed = is_sharing or namespace in self.pods.standalone
+        return namespace in self.resources.counts or switch in TRUE or (is_needed and switch not in FALSE)
 
     def is_shared(self, namespace: str) -> bool:
         """Tell if a namespace invites others."""

@@ -305,7 +305,7 @@ def not_met(condition: Unmet) -> str:
     """Describe the object of a condition, without a subject: `is not Complete (Running, 0/1 completions)`."""
     check = condition.check
     if condition.outlook == "absent":
-        return f"is missing ({check.message})"
+        return f"is {check.message}" if condition.word else check.message
     if check.value:
         return f"has fewer than {check.value} {AMOUNTS.get(check.type, '')} ({check.message})"
     return f"is not {check.state} ({check.message})"

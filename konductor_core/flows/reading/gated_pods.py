@@ -62,7 +62,8 @@ def read(namespace: str) -> Flow[tuple[GatedPod, ...]]:
 def _encode(unmet: Unmet) -> dict[str, object]:
     check = unmet.check
     texts = {name: getattr(check, name) or "" for name in _TEXTS}
-    return {**texts, "value": check.value or 0, "superseded": check.is_superseded, "outlook": unmet.outlook}
+    texts |= {"outlook": unmet.outlook, "word": unmet.word}
+    return {**texts, "value": check.value or 0, "superseded": check.is_superseded}
 
 
 def _decode(row: dict[str, Any]) -> Unmet:
@@ -70,4 +71,4 @@ def _decode(row: dict[str, Any]) -> Unmet:
         raise ValueError(row["outlook"])
     texts = {name: printable(row[name]) for name in _TEXTS}
     check = Check(**texts, value=int(row["value"]) or None, met=False, is_superseded=bool(row["superseded"]))
-    return Unmet(check, row["outlook"])
+    return Unmet(check, row["outlook"], printable(row["word"]))

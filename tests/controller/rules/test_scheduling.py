@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.controller.pods import pod_permits
 from konductor_core.controller.pods.pod_permits import HEARTBEAT, REFUSED, SAME_HOLDER, TOGETHER
-from konductor_core.controller.pods.scheduling_gates import CHECK_INTERVAL, SchedulingGates
+from konductor_core.controller.pods.scheduling_gates import CHECK_INTERVAL
 from konductor_core.flows.acquisition import parked
 from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
 from konductor_core.values.durations import rfc3339
@@ -30,7 +30,7 @@ def started(world):
     world.handle(B).define(1)
     for name in (M, SHARED):
         world.handle(name).define()
-    return world.start(SchedulingGates(world.view, world.api, world.store, world.notices, Mock(), nodes=world.nodes))
+    return world.start(world.scheduling_gates())
 
 
 async def gated(world, name="p", *patches, **more):

@@ -16,13 +16,16 @@ import time
 from contextlib import suppress
 from functools import reduce
 from typing import NamedTuple
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import fakeredis
 
 from konductor_core import Konductor
 from konductor_core.controller.datastore.store import Store, keys_of
+from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.observability.faults import Faults
+from konductor_core.controller.pods.scheduling_gates import SchedulingGates
+from konductor_core.controller.pods.wait_for.conditions import PodConditions
 from konductor_core.controller.watches.access import RULES
 from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.controller.watches.view import Namespace, Pod, Resource, View
@@ -150,7 +153,11 @@ class MemoryApi(KubernetesClient):
         if self.is_down:
             raise ApiUnavailable("the API is away")
         if verb == "list":
-            return {"items": self._listed(kind, namespace, query.get("fieldSelector", ""))}
+            listed = self._listed(kind, namespace, query.get("fieldSelector", ""))
+            label, equals, value = query.get("labelSelector", "").partition("=")
+            if equals:
+                listed = [item for item in listed if item["metadata"].get("labels", {}).get(label) == value]
+            return {"items": listed}
         if verb == "create":
             name = body["metadata"]["name"]
             self.put(ObjectRef(kind, namespace, name), merged(body, {"metadata": {"uid": f"uid-{name}"}}))
@@ -279,6 +286,13 @@ class World:
         return [waiter.holder for waiter in self.handle(name).status().waiters]
 
     # ---- the part
+
+    def scheduling_gates(self):
+        """Return that part. Its `facts` watch nothing: the test reports changes."""
+        self.facts = FactReader(self.view, self.api, self.store, AsyncMock(return_value=[]), ())
+        conditions = PodConditions(self.api, self.store, self.notices, self.facts)
+        parts = self.view, self.api, self.store, self.notices, Mock()
+        return SchedulingGates(*parts, nodes=self.nodes, conditions=conditions)
 
     def start(self, part):
         self._tasks.append(asyncio.create_task(part.run()))

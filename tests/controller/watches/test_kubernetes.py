@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -12,10 +12,11 @@ from aiohttp.test_utils import RawTestServer
 from kubernetes.aio.client import Configuration
 
 from konductor_core.errors import KonductorError
-from konductor_core.kube_client import ApiUnavailable, KubernetesClient, rules
+from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope, rules
 from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation import pods
 from tests.controller.stage import Stage
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
@@ -115,3 +116,25 @@ async def test_a_reply_that_is_no_list_is_not_taken_for_an_empty_one(text):
     async with client_of(lambda _: web.Response(text=text)) as client:
         with pytest.raises(ApiUnavailable):
             await client.list("Pod", dict)
+
+
+async def test_watches_leave_the_connections_of_calls_free():
+    ended = asyncio.Event()
+
+    async def handle(request):
+        if "watch" not in request.query:
+            return web.json_response({"kind": "Pod"})
+        stream = web.StreamResponse()
+        await stream.prepare(request)
+        await stream.write(b'{"type": "BOOKMARK", "object": {}}\n')
+        await ended.wait()
+        return stream
+
+    async with RawTestServer(handle) as server, AsyncExitStack() as stack, asyncio.timeout(PATIENCE):
+        configuration = Configuration(host=str(server.make_url("")).rstrip("/"))
+        configuration.connection_pool_maxsize = 2
+        client = await stack.enter_async_context(KubernetesClient(configuration, "tester", rules("get watch", "Pod")))
+        stack.callback(ended.set)
+        for _ in range(3):
+            await anext(await stack.enter_async_context(aclosing(client.watch(Scope("Pod"), "1"))))
+        assert await client.get(ObjectRef("Pod", "etl", "p")) == {"kind": "Pod"}

@@ -134,4 +134,5 @@ def _owed_by(job: Mapping[str, Any]) -> tuple[str, ...]:
 def will_end(pod: Pod) -> bool:
     """Tell if a pod takes up room, and ends by itself unless its program waits."""
     is_waiting = pod.phase == "Pending" and not pod.annotations.keys().isdisjoint(WAITS.values())
+    is_waiting |= bool(pod.gates and pod.wanted.conditions)
     return not pod.ended and (pod.deleting or (pod.can_fail and not is_waiting))

@@ -1,0 +1,84 @@
+"""Says why pods with `wait-for` wait: in Events, and in the note of each namespace that `koncli explain` reads."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.controller.work_queue import WorkQueue
+from konductor_core.errors import Unavailable
+from konductor_core.flows.reading import gated_pods
+from konductor_core.flows.reading.gated_pods import GatedPod
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.observability.events import Notices
+    from konductor_core.gates.wait_for import Unmet
+    from konductor_core.values.identity import ObjectRef
+    from konductor_core.work.pods import Pod
+
+__all__ = ["WaitReports"]
+
+REPEAT: Final = 25.0
+"""Seconds after which a note is published again, so that it does not expire."""
+
+
+class WaitReports:
+    """Reports each change in the states for which a pod waits."""
+
+    def __init__(self, store: Store, notices: Notices) -> None:
+        self._store = store
+        self._notices = notices
+        self._pods: defaultdict[str, dict[str, GatedPod]] = defaultdict(dict)
+        self._events: Counter[ObjectRef] = Counter()
+        self._queue = WorkQueue(self._publish, workers=2, spacing=0.2, longest_spacing=2.0, outages=(Unavailable,))
+
+    async def run(self) -> None:
+        """Publish until cancelled."""
+        await self._queue.run()
+
+    async def tell(self, pod: Pod, unmet: Sequence[Unmet]) -> None:
+        """Report the conditions that a pod waits for now."""
+        namespace, name = pod.key.namespace, pod.key.name
+        before = self._pods[namespace].get(name)
+        self._pods[namespace][name] = GatedPod(name, pod.created_ms, tuple(unmet))
+        if before != self._pods[namespace][name]:
+            self._queue.add(namespace)
+        if before and _states(before.unmet) == _states(unmet):
+            return
+        self._events[pod.key] += 1
+        message = _message(unmet, namespace)
+        is_blocked = any(condition.outlook == "failed" or condition.check.remedy for condition in unmet)
+        reason = "WaitBlocked" if is_blocked else "Waiting"
+        identity = f"{self._events[pod.key]} {message}"  # a corrected Job may fail in the same way
+        await self._notices.tell(pod.key, pod.uid, reason, message, identity=identity, is_normal=not is_blocked)
+
+    def forget(self, key: ObjectRef) -> None:
+        """Take a pod out of the note of its namespace."""
+        self._events.pop(key, None)
+        if self._pods.get(key.namespace, {}).pop(key.name, None):
+            self._queue.add(key.namespace)
+
+    async def _publish(self, namespace: str) -> float | None:
+        await self._store.run(gated_pods.publish(namespace, [*self._pods[namespace].values()]))
+        if self._pods[namespace]:
+            return REPEAT
+        del self._pods[namespace]
+        self._queue.forget(namespace)
+        return None
+
+
+def _states(unmet: Sequence[Unmet]) -> list[tuple[ObjectRef, str]]:
+    """Return what is worth an Event when it changes. The completions of a large Job are not."""
+    return [(condition.check.ref, condition.word) for condition in unmet]
+
+
+def _message(unmet: Sequence[Unmet], namespace: str) -> str:
+    # An Event is cut after 1,000 characters, so failures come first.
+    ordered = sorted(unmet, key=lambda condition: condition.outlook != "failed")
+    message = "waits for " + "; ".join(condition.describe(namespace) for condition in ordered)
+    if ordered[0].outlook == "failed" and ordered[0].check.type == "Job":
+        message += ". The pod waits for a corrected Job of that name"
+    return message

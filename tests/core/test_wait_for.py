@@ -1,0 +1,143 @@
+"""The rules of `wait-for`, and what `explain` and the pipeline's graph make of its waits."""
+
+import json
+
+import fakeredis
+import pytest
+
+from koncli.ui.state import State
+from koncli.ui.views import holder, pipeline
+from konductor_core import Konductor
+from konductor_core.explain.live.explanation import explain
+from konductor_core.explain.live.overview import overview
+from konductor_core.flows.reading import gated_pods, origins
+from konductor_core.flows.reading.gated_pods import GatedPod
+from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.gates.evaluate import judge, reference_of
+from konductor_core.gates.facts import Fact
+from konductor_core.gates.wait_for import unmet_conditions
+from konductor_core.models import Condition, GateSpec
+from konductor_core.storage import keys as layout
+from konductor_core.values.origins import Origin
+from konductor_core.work.schedules import SCHEDULED
+from konductor_core.work.subjects import subject_fact
+
+DELETED_AT = "2027-01-01T00:00:00Z"
+
+
+def job(outcome="", run="", **metadata):
+    template = {"metadata": {"labels": {"version": "v1"}, "annotations": {"konductor.io/run": run} if run else {}}}
+    status = {"conditions": [{"type": outcome, "status": "True"}], "succeeded": 1} if outcome else {"active": 1}
+    return subject_fact("Job", {"metadata": metadata, "spec": {"template": template}, "status": status})
+
+
+def unmet(text, fact, run=""):
+    condition = Condition.parse(text)
+    return unmet_conditions([condition], "etl", run, {reference_of(condition, "etl"): fact} if fact else {})
+
+
+@pytest.mark.parametrize(
+    "fact, run, outlook",
+    [
+        (None, "", "absent"),
+        (job(), "", "pending"),
+        (job("Failed"), "", "failed"),
+        (job("Complete"), "", None),
+        (job("Complete").stopped(), "", "failed"),
+        (job("Complete", deletionTimestamp=DELETED_AT), "", "pending"),
+        (job("Complete", "v1"), "", None),
+        (job("Complete"), "v2", None),
+        (job("Complete", " v1 "), "v1", None),
+        (job("Complete", "v1"), "v2", "absent"),
+        (job("Failed", "v1"), "v2", "absent"),
+        (job("Complete", "$(label:version)"), "v1", None),
+        (job("Complete", "$(label:version)"), "v2", "absent"),
+        (job("Complete", "$(label:unknown)"), "v1", "absent"),
+        (job("Complete", "$(scheduled:%d)", annotations={SCHEDULED: "2027-01-05T00:30:00+01:00"}), "05", None),
+    ],
+)
+def test_a_pod_needs_the_complete_job_of_its_run(fact, run, outlook):
+    assert [condition.outlook for condition in unmet("job/migrate", fact, run)] == [outlook] * bool(outlook)
+
+
+def test_the_completions_of_another_run_do_not_count():
+    assert unmet("job/migrate:1", job("Complete", "v1"), "v2")
+
+
+def test_another_namespace_does_not_reveal_its_run():
+    (condition,) = unmet("team-b/job/migrate", job("Complete", "secret"), "v2")
+    assert condition.describe("etl") == "team-b/job/migrate: not of run v2"
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
+def test_a_workload_without_replicas_is_ready_only_for_a_gate(kind):
+    fact, condition = subject_fact(kind, {"spec": {"replicas": 0}}), Condition(kind, "db")
+    assert unmet(f"{kind}/db", fact)[0].check.message == "scaled to zero"
+    assert judge(GateSpec(conditions=(condition,)), "etl", {reference_of(condition, "etl"): fact}).phase == "Open"
+
+
+@pytest.fixture
+def redis():
+    return fakeredis.FakeRedis(server=fakeredis.FakeServer(server_type="redis"), decode_responses=True)
+
+
+@pytest.fixture
+def k(redis):
+    with Konductor(redis, namespace="etl") as client:
+        yield client
+
+
+def snapshot(k, **jobs):
+    """Publish one pod for each Job, as the controller does, and read the namespace."""
+    k.driver.run(gated_pods.publish("etl", [GatedPod(f"{name}-x", 1, tuple(waits)) for name, waits in jobs.items()]))
+    k.driver.run(origins.publish("etl", {f"{name}-x": Origin("Job", name) for name in jobs}))
+    return k.driver.run(read_scene("etl"))
+
+
+@pytest.mark.parametrize(
+    "name, fact, cause, command",
+    [
+        ("job/migrate", None, "job/migrate does not exist", ""),
+        ("job/migrate", job("Complete", "v1"), "job/migrate is not of run v2, but of run v1", ""),
+        ("job/migrate", job("Failed"), "job/migrate is not Complete (Failed, 1 completions)", "logs job/migrate"),
+        ("job/migrate", job("Failed").superseded(), "job/migrate is not Complete (Superseded)", "delete job app"),
+        ("team-b/job/migrate", job(), "team-b/job/migrate is not Complete (Running)", "team-b describe job/migrate"),
+        ("service/db", Fact("NotReady"), "service/db is not Ready (NotReady)", "describe service/db"),
+        ("barrier/b", None, "barrier/b does not exist", ""),
+    ],
+)
+def test_every_view_names_the_unmet_condition(k, name, fact, cause, command):
+    scene = snapshot(k, app=unmet(name, fact, "v2"))
+    page = holder.view(State(scene, 0), name)["explanation"]
+    for view in (explain(scene, "job/app"), explain(scene, name), overview(scene), page):
+        (shown,) = view.causes
+        assert (shown.text, shown.stages) == (cause, "app")
+        assert command in shown.remedies[0].command
+        json.dumps(view.to_dict())
+
+
+def test_the_cause_is_found_behind_a_job_that_waits_itself(k):
+    k.barrier("b").define(2)
+    scene = snapshot(k, app=unmet("job/migrate", job()), migrate=unmet("barrier/b", Fact("Waiting")))
+    explanation = explain(scene, "job/app")
+    assert [link.object for link in explanation.chain[:2]] == ["job/migrate", "barrier/b"]
+    assert explanation.causes[0].text.startswith("barrier/b: 0 of 2")
+    assert explanation.causes[0].stages == "migrate → app"
+
+
+def test_jobs_that_wait_for_each_other_are_a_deadlock(k):
+    explanation = explain(snapshot(k, a=unmet("job/b", job()), b=unmet("job/a", job())), "job/a")
+    assert "a-x waits for job/b, which needs b-x to start" in explanation.deadlock_text
+
+
+def test_the_graph_has_one_box_for_each_job_also_after_the_wait(k):
+    k.driver.run(origins.publish("etl", {"migrate-x": Origin("Job", "migrate", awaits=("service/db",))}))
+    drawing = pipeline.view(State(snapshot(k, app=unmet("job/migrate", job("Failed"))), 0), {})["drawing"]
+    boxes = [(box.name, box.state, box.is_object) for box in sorted(drawing.boxes, key=lambda box: box.x)]
+    assert boxes == [("service/db", "", True), ("migrate", "failed", False), ("app", "waits", False)]
+
+
+@pytest.mark.parametrize("note", ["{", "7", '[{"pods": 1, "unmet": []}]', '[{"pods": {"p": 1}, "unmet": [{}]}]'])
+def test_a_malformed_note_counts_as_none(k, redis, note):
+    redis.set(layout.gated("etl"), note)
+    assert k.driver.run(gated_pods.read("etl")) == ()

@@ -1,0 +1,76 @@
+"""A pod with `wait-for` gets the scheduling gate, and nothing that it would not get without."""
+
+import pytest
+
+from konductor_core.errors import InvalidInput
+from konductor_core.pods.annotations import ACQUIRER, ENABLED_LABEL, SCHEDULING_GATE
+from konductor_webhook.injection.containers import Defaults
+from konductor_webhook.validation.templates import TEMPLATES, inspect
+from tests.webhook.pods import admitted, pod
+from tests.webhook.serving import applied, review, serving
+
+ALL = "job/migrate-42, service/db, certificate.cert-manager.io/web=Ready"
+
+
+def warnings(conditions):
+    template = pod({"wait-for": conditions}, restartPolicy="Always")
+    template["metadata"]["labels"] = {"version": "42"}
+    deployment = {"apiVersion": "apps/v1", "metadata": {"name": "web"}, "spec": {"template": template}}
+    return inspect(TEMPLATES["apps", "Deployment"], deployment, {}, Defaults("image"))
+
+
+@pytest.mark.parametrize("more", [{}, {"wait-timeout": "1h"}, {"wait-mode": "init"}, {"wait-mode": "schedule"}])
+def test_the_pod_gets_the_gate_and_no_container(more):
+    injection = admitted(pod({"wait-for": ALL, **more}))
+    assert injection.pod["spec"]["schedulingGates"] == [{"name": SCHEDULING_GATE}]
+    assert "initContainers" not in injection.pod["spec"]
+    assert injection.warnings == ()
+
+
+def test_other_annotations_keep_their_containers():
+    spec = admitted(pod({"wait-for": ALL, "acquire-mutex": "m"})).pod["spec"]
+    assert ACQUIRER in [container["name"] for container in spec["initContainers"]]
+
+
+def test_names_may_have_variables():
+    sent = pod({"wait-for": "job/migrate-$(label:version), $(label:team)/service/db"})
+    sent["metadata"]["labels"] = {"version": "1.2", "team": "data"}
+    assert admitted(sent).pod["metadata"]["annotations"]["konductor.io/wait-for"] == "job/migrate-1.2, data/service/db"
+    assert warnings("job/$(label:version), job/migrate-$(label:version)") == ()
+
+
+@pytest.mark.parametrize(
+    "sent, remedy",
+    [
+        (pod({"wait-for": ALL}, nodeName="node-1"), "nodeSelector"),
+        (pod({"wait-for": "migrate"}), "like job/migrate"),
+        (pod({"wait-for": "jbo/migrate"}), "Job"),
+        (pod({"wait-for": "job/migrate:10m"}), "a timeout as konductor.io/wait-timeout"),
+        (pod({"wait-for": "secret.v1/db"}), "name the object that makes it"),
+        (pod({"wait-for": "job/$(annotation:a/b)", "a/b": "x=Failed"}), "name"),
+    ],
+)
+def test_a_refusal_has_its_remedy(sent, remedy):
+    with pytest.raises(InvalidInput, match=f"wait-for.*{remedy}"):
+        admitted(sent)
+
+
+def test_a_port_in_place_of_a_number_of_endpoints_is_warned_of():
+    assert warnings("service/db:2") == ()
+    assert "leave out a port" in warnings("service/db:5432")[0]
+
+
+@pytest.mark.parametrize(
+    "labels, more, is_connected",
+    [({}, {"wait-timeout": "1h"}, False), ({ENABLED_LABEL: "true"}, {}, True), ({}, {"connect": "*"}, True)],
+)
+async def test_the_wait_alone_gives_no_connection_to_redis(labels, more, is_connected):
+    async def namespace(_name):
+        return {"metadata": {"uid": "1", "labels": labels}}
+
+    sent = pod({"wait-for": ALL, **more})
+    async with serving() as served:
+        served.server.namespaces = namespace
+        for _ in range(2):
+            sent = applied(sent, await served.ask("/mutate", review(sent)))
+            assert ("konductor-connection" in str(sent)) == is_connected
