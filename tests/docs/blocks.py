@@ -18,6 +18,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGES = (
     "README.md",
     *sorted(f"docs/{path.name}" for path in (ROOT / "docs").glob("*.md") if path.name != "cli.md"),
+    *sorted(f"docs/tasks/{path.name}" for path in (ROOT / "docs/tasks").glob("*.md")),
     *sorted(f"docs/recipes/{path.name}" for path in (ROOT / "docs/recipes").glob("*.md")),
 )
 """Every page written by hand."""

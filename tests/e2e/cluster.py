@@ -142,11 +142,12 @@ class Namespace:
 
 
 @contextmanager
-def new_namespace() -> Iterator[Namespace]:
-    """Create an empty, labelled namespace for a fixture, and delete it afterwards."""
+def new_namespace(*, is_labelled: bool = True) -> Iterator[Namespace]:
+    """Create an empty namespace for a fixture, and delete it afterwards."""
     made = Namespace(f"konductor-e2e-{secrets.token_hex(3)}")
     kubectl("create", "namespace", made.name)
-    kubectl("label", "namespace", made.name, "konductor.io/enabled=true")
+    if is_labelled:
+        kubectl("label", "namespace", made.name, "konductor.io/enabled=true")
     yield made
     print(made("get", "konductor,jobs,pods,events", check=False))  # noqa: T201 - pytest shows it after a failure
     kubectl("delete", "namespace", made.name, "--wait=false", "--ignore-not-found")

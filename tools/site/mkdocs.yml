@@ -28,6 +28,9 @@ nav:
       - docs/local-runner.md
       - docs/from-your-machine.md
       - examples/README.md
+  - Tasks:
+      - docs/tasks/run-a-job-after-another.md
+      - docs/tasks/wait-for-a-database.md
   - Kinds:
       - docs/barrier.md
       - docs/semaphore.md
@@ -59,6 +62,7 @@ nav:
           - docs/recipes/spark.md
   - Reference:
       - Annotations: docs/annotations.md
+      - docs/wait-for.md
       - Custom resources: docs/reference/resources.md
       - koncli: docs/cli.md
       - docs/library.md
