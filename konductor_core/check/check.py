@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.check import conflicts, holds, latches, locks, runs, sharing
+from konductor_core.check import conflicts, holds, latches, locks, runs, sharing, wait_for
 from konductor_core.check.findings import TRIALS, Search
 from konductor_core.check.pipeline import Part, Pipeline
 from konductor_core.values.durations import MINUTE
@@ -23,6 +23,8 @@ _CAUSES: Final = (
     sharing.uninvited,
     sharing.spanning,
     latches.undefined,
+    wait_for.scaled_to_zero,
+    wait_for.of_other_run,
     holds.endless_holds,
     locks.too_few_permits,
     locks.never_resumed,
@@ -47,6 +49,8 @@ _DOUBTS: Final = (
     holds.behind_own_hold,
     conflicts.replaced_forever,
     conflicts.skipped_arrivals,
+    wait_for.post_hooks,
+    wait_for.deleted_at_once,
 )
 """The searches for slips in manifests that can work. They add warnings."""
 
@@ -105,6 +109,8 @@ def check_alone(body: Mapping[str, Any], known: Iterable[Mapping[str, Any]] = ()
 def _surely_finishes(search: Search) -> bool:
     """Return whether every workload finishes in any order of events, unless a long timeout passes."""
     pipeline = search.pipeline
+    if pipeline.has_unread_conditions:
+        return False
     if pipeline.unseen or any(each.hosts and not each.placed for each in pipeline.workloads):
         return False
     if any(getattr(spec, "on_conflict", "Queue") != "Queue" for spec in pipeline.objects.values()):

@@ -116,7 +116,7 @@ def timeout_in_queue(search: Search) -> None:
     users: dict[ObjectRef, list[tuple[Workload, int]]] = defaultdict(list)
     for workload in pipeline.workloads:
         for number, step in enumerate(workload.steps):
-            if step.verb in {"wait", "arrive"}:
+            if step.verb in {"wait", "arrive"} and not step.condition:
                 users[step.ref].append((workload, number))
     for barrier, members in _sound_holds(pipeline):
         effect = "so time in the lock's queue shortens the hold"

@@ -63,7 +63,7 @@ def undefined(search: Search) -> Iterator[Finding]:
     for workload in pipeline.workloads:
         for step in workload.steps:
             for ref in step.objects if step.verb in _DOES else ():
-                if ref not in known and ref.namespace in namespaces and ref not in spanning:
+                if _is_missing(pipeline, ref, known, namespaces) and ref not in spanning:
                     search.explained.add(ref)
                     what = unknown(ref, workload.ref.namespace, is_acquired=step.verb == "acquire")
                     text = f"{workload.ref.id} {_DOES[step.verb]} {what}"
@@ -71,21 +71,22 @@ def undefined(search: Search) -> Iterator[Finding]:
     for gate, spec in pipeline.objects.items():
         for ref in references(spec, gate.namespace) if isinstance(spec, GateSpec) else ():
             # A Job's pods get random names.
-            if (
-                ref not in known
-                and ref.namespace in namespaces
-                and ref.kind != "Pod"
-                and not pipeline.why_unjudged(ref)
-            ):
+            if _is_missing(pipeline, ref, known, namespaces) and ref.kind != "Pod":
                 search.explained |= {ref, gate}
                 text = f"{gate.id} waits for {unknown(ref, gate.namespace)}"
                 yield finding(pipeline.parts[gate], ("name", ref.name), text, certain=gate in awaited)
+
+
+def _is_missing(pipeline: Pipeline, ref: ObjectRef, known: set[ObjectRef], namespaces: set[str]) -> bool:
+    return ref not in known and ref.namespace in namespaces and not pipeline.why_unjudged(ref)
 
 
 def _unknown(ref: ObjectRef, home: str, known: set[ObjectRef]) -> str:
     is_own = ref.kind in set(Kind)  # a gate may also name workloads
     guess = similar_object(ref, [other for other in known if (other.kind in set(Kind)) == is_own])
     remedy = f"did you mean {guess.relative_to(home)}?" if guess else "add its manifest"
+    if ref.kind == "Job" and guess and guess.kind == "CronJob":
+        remedy = f"the Jobs of {guess.relative_to(home)} have other names, so let them arrive at a keyed barrier"
     return f"{ref.relative_to(home)}, which no manifest defines: {remedy}"
 
 
@@ -140,6 +141,8 @@ def unopened(search: Search) -> Iterator[Finding]:
     best = search.reach(opened={*pipeline.objects, *awaited_objects(pipeline)} - manual)
     for workload in pipeline.workloads:
         for step in workload.steps:
+            if step.condition and step.condition.wanted != "Done":
+                continue
             if step.verb == "wait" and step.ref not in best.opened and step.ref not in search.explained:
                 search.explained.add(step.ref)
                 what = "runs it" if step.ref.kind == Kind.ONCE else "adds a member to it"

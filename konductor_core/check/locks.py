@@ -217,6 +217,8 @@ def cut_short(search: Search) -> Iterator[Finding]:
     """Find timeouts that are longer than the deadline of the pod or its Job."""
     for workload in search.pipeline.workloads:
         waits = [step for step in workload.steps[: workload.ready] if step.blocks and step.sure and step.timeout_ms]
+        # A pod's deadline does not run during `wait-for`, and that timeout ends few waits.
+        waits = [step for step in waits if not step.condition]
         total = sum(step.timeout_ms or 0 for step in waits)
         if workload.deadline_ms is not None and total > workload.deadline_ms:
             names = ", ".join(workload.name_of(ref) for step in waits for ref in step.objects)

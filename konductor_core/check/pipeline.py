@@ -30,7 +30,7 @@ from konductor_core.values.references import Typo
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from konductor_core.models import Spec
+    from konductor_core.models import Condition, Spec
 
 __all__ = ["Part", "Pipeline", "Workload", "home_of", "hosts_of", "read_parts"]
 
@@ -65,6 +65,16 @@ class Part:
         return str(_mapping(self.body, "metadata").get("namespace") or "")
 
     @property
+    def annotations(self) -> Json:
+        """The document's own annotations."""
+        return _annotations(self.body)
+
+    @property
+    def spec(self) -> Json:
+        """The document's spec, empty if that is malformed."""
+        return _mapping(self.body, "spec")
+
+    @property
     def declares(self) -> str:
         """The name of a Namespace, empty for another document."""
         is_namespace = (self.body.get("apiVersion"), self.body.get("kind")) == ("v1", "Namespace")
@@ -73,7 +83,7 @@ class Part:
     @property
     def shared_with(self) -> str | None:
         """The guests that a Namespace lists, None without the annotation."""
-        guests = _annotations(self.body).get(SHARED_WITH)
+        guests = self.annotations.get(SHARED_WITH)
         return None if guests is None else str(guests)
 
     def line_of(self, *words: str) -> int:
@@ -145,8 +155,14 @@ class Workload:
 
     @property
     def hosts(self) -> set[str]:
-        """The other namespaces whose objects it uses."""
-        return {self.host, *(ref.namespace for step in self.steps for ref in step.objects)} - {"", self.ref.namespace}
+        """The other namespaces whose objects it uses. A condition needs no shared namespace."""
+        used = {ref.namespace for step in self.steps if not step.condition for ref in step.objects}
+        return {self.host, *used} - {"", self.ref.namespace}
+
+    @property
+    def conditions(self) -> list[tuple[ObjectRef, Condition]]:
+        """The conditions of its `wait-for`, each with its object."""
+        return [(step.ref, step.condition) for step in self.steps if step.condition]
 
     def name_of(self, ref: ObjectRef) -> str:
         """Return the name of an object or a workload in a finding about this one."""
@@ -169,6 +185,10 @@ class Pipeline:
     services: dict[ObjectRef, KubeObject] = field(default_factory=dict)
     operated: set[str] = field(default_factory=set)
     """The namespaces with custom resources, whose operators may create what no manifest has."""
+    unjudged: dict[ObjectRef, str] = field(default_factory=dict)
+    """Objects of `wait-for` that may exist although no manifest has their names, each with the reason."""
+    has_unread_conditions: bool = False
+    """True if a template with `wait-for` has a variable whose value only its pods have."""
     parts: dict[ObjectRef, Part] = field(default_factory=dict)
     sources: dict[ObjectRef, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
     """The steps that arrive at or open an object: the numbers of the workload and of the step."""
@@ -202,6 +222,7 @@ class Pipeline:
         uses = (step for each in made.workloads for step in each.steps if step.verb in {"acquire", "arrive"})
         made.unseen = {ref for step in uses for ref in step.objects if ref.namespace not in seen}
         made.objects |= dict.fromkeys(made.unseen)
+        made._note_unjudged()
         made._warn_of_conditions()
         return made
 
@@ -216,7 +237,7 @@ class Pipeline:
         ]
 
     def why_unjudged(self, ref: ObjectRef) -> str:
-        """Return why the manifests do not tell whether a gate's condition on this object can be met, or nothing."""
+        """Return why the manifests do not tell whether a condition on this object can be met, or nothing."""
         if ref.kind not in STATES:
             return "only a cluster has its conditions, and controller.gateKinds must list its kind"
         if ref in self.services:
@@ -226,7 +247,16 @@ class Pipeline:
                 return "no manifest defines it, but an operator may"
             if all(other.namespace != ref.namespace for other in self.known):
                 return "these manifests have nothing of its namespace"
-        return ""
+        return self.unjudged.get(ref, "")
+
+    def _note_unjudged(self) -> None:
+        known = self.known | self.services.keys()
+        namespaces = {ref.namespace for ref in known}
+        for ref in {ref for workload in self.workloads for ref, _ in workload.conditions} - known:
+            if ref.namespace not in namespaces:
+                self.unjudged[ref] = "these manifests have nothing of its namespace"
+            elif ref.kind == "Pod" or any(_may_create(workload.ref, ref) for workload in self.workloads):
+                self.unjudged[ref] = "no manifest defines it, but a workload may create it"
 
     def _lack_of_replicas(self, ref: ObjectRef, minimum: int) -> str:
         """Return a warning's reason if a minimum takes more pods than the manifests ask for, or nothing."""
@@ -240,10 +270,18 @@ class Pipeline:
         for gate, spec in self.objects.items():
             if isinstance(spec, GateSpec) and not gate.key:
                 for condition in spec.conditions:
-                    ref = reference_of(condition, gate.namespace)
-                    if why := self.why_unjudged(ref) or self._lack_of_replicas(ref, condition.value or 0):
-                        text = f"cannot judge {ref.relative_to(gate.namespace)}, for which {gate.id} waits: {why}"
-                        self.warn(self.parts[gate], ref.name, [text])
+                    self._warn_if_unjudged(gate, self.parts[gate], reference_of(condition, gate.namespace), condition)
+        for workload in self.workloads:
+            for ref, condition in workload.conditions:
+                self._warn_if_unjudged(workload.ref, workload.part, ref, condition)
+
+    def _warn_if_unjudged(self, waiter: ObjectRef, part: Part, ref: ObjectRef, condition: Condition) -> None:
+        why = self.why_unjudged(ref)
+        if not why and condition.value:
+            why = self._lack_of_replicas(ref, condition.value)
+        if why:
+            text = f"cannot judge {ref.relative_to(waiter.namespace)}, for which {waiter.id} waits: {why}"
+            self.warn(part, ref.name if waiter.kind == Kind.GATE else Annotation.WAIT_FOR, [text])
 
     @property
     def known(self) -> set[ObjectRef]:
@@ -343,13 +381,21 @@ class Pipeline:
         names = {"batch.kubernetes.io/job-name": ref.name, "job-name": ref.name}
         if "$(" in str(annotations.get(Annotation.ARRIVAL_ID)):  # it may differ from pod to pod
             annotations = {**annotations, Annotation.ARRIVAL_ID: "*"}
+        wait_for = str(annotations.get(Annotation.WAIT_FOR, ""))
         try:
             plain = Variables({**names, **labels}, annotations, _ANY_TIME).replaced()
             wanted = Coordination.from_annotations(plain)
             self.warn(part, "annotations", doubts(plain) if wanted.inject else ())
         except InvalidInput:  # refused, or a value that only pods have
             self._note_opaque(*map(str, annotations.values()))
+            if wait_for:
+                self.has_unread_conditions = True
+                text = f"cannot judge what {ref.id} waits for: only its pods have the values of its variables"
+                self.warn(part, Annotation.WAIT_FOR, [text])
             return Coordination()
+        for condition in wanted.conditions:
+            if "$(scheduled" in wait_for and condition.name not in wait_for:
+                self.unjudged[reference_of(condition, ref.namespace)] = "its name depends on the scheduled time"
         return wanted
 
     def _commands(self, spec: Json, key: str, namespace: str) -> list[Step]:
@@ -363,6 +409,13 @@ class Pipeline:
                 values = [str(each.get("value", "")) for each in _items(container, "env")]
                 self._note_opaque(text, *values)
         return steps
+
+
+def _may_create(owner: ObjectRef, job: ObjectRef) -> bool:
+    """Tell if a name is one that a CronJob or a JobSet gives to its Jobs: `nightly-29953290`, `train-workers-0`."""
+    if owner.kind not in {"CronJob", "JobSet"} or (job.kind, job.namespace) != ("Job", owner.namespace):
+        return False
+    return job.name.startswith(f"{owner.name}-") and job.name[-1].isdigit()
 
 
 def _templates(body: Json) -> Iterator[tuple[Json, Json, int]]:

@@ -84,12 +84,15 @@ class Reach:
         self.assumed = assumed or Assumed()
         self.done = [0] * len(pipeline.workloads)
         self.opened = set(self.assumed.opened)
-        self._numbers: dict[ObjectRef, list[int]] = defaultdict(list)
+        self.numbers: dict[ObjectRef, list[int]] = defaultdict(list)
+        """The workloads that the name of a workload or a Service stands for."""
+        self._watched = {ref for each in pipeline.workloads for ref, _ in each.conditions if ref.kind != Kind.GATE}
+        """Objects that can meet a condition of `wait-for` without opening, such as Jobs."""
         self._affected: dict[int | ObjectRef, list[int | ObjectRef]] = defaultdict(list)
         for at, workload in enumerate(pipeline.workloads):
-            self._numbers[workload.ref].append(at)
+            self.numbers[workload.ref].append(at)
         for service in pipeline.services:
-            self._numbers[service] = pipeline.behind(service)
+            self.numbers[service] = pipeline.behind(service)
         self._advance()
 
     def _advance(self) -> None:
@@ -130,7 +133,7 @@ class Reach:
         if not isinstance(which, int):
             opens = which not in self.opened and self._opens(which)
             self.opened.update([which] if opens else ())
-            return opens
+            return opens or which in self._watched
         steps, before = self.pipeline.workloads[which].steps, self.done[which]
         while self.done[which] < len(steps) and self._passes(which, steps[self.done[which]]):
             self.done[which] += 1
@@ -149,7 +152,8 @@ class Reach:
         for latch in waited.union(*gates.values()):
             named = gates.get(latch, [])
             arriving = {at for each in (latch, *named) for at, _ in pipeline.sources.get(each, ())}
-            causes[latch] = {*named, *arriving, *(at for each in named for at in self._numbers.get(each, ()))}
+            running = {at for each in (latch, *named) for at in self.numbers.get(each, ())}
+            causes[latch] = {*named, *arriving, *running}
         return causes
 
     def is_up(self, at: int) -> bool:
@@ -168,6 +172,8 @@ class Reach:
             return False
         if not step.sure:
             return True
+        if step.condition:
+            return step.ref in self.assumed.opened or self._is_met(step.condition, step.ref)
         if step.verb == "wait":
             return step.ref in self.opened
         if step.verb == "arrive" and not step.on:  # it would wait for the object, and then fail
@@ -265,7 +271,9 @@ class Reach:
 
     def meets(self, condition: Condition, namespace: str) -> bool:
         """Return whether the condition of a gate in this namespace can be met."""
-        ref = reference_of(condition, namespace)
+        return self._is_met(condition, reference_of(condition, namespace))
+
+    def _is_met(self, condition: Condition, ref: ObjectRef) -> bool:
         if self.pipeline.why_unjudged(ref) or condition.wanted != STATES[condition.type][0]:
             return not self.assumed.certain
         if ref.kind == Kind.BARRIER and condition.value is not None:
@@ -277,7 +285,7 @@ class Reach:
         return self._has_pods(condition, ref)
 
     def _has_pods(self, condition: Condition, ref: ObjectRef) -> bool:
-        found = self._numbers.get(ref, ())
+        found = self.numbers.get(ref, ())
         if ref.kind == "Service":
             return sum(map(self._endpoints, found)) >= (condition.value or 1)
         if condition.value is not None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal
 
+from konductor_core.gates.evaluate import reference_of
 from konductor_core.pods.annotation_values import PLACEHOLDER
-from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS
+from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from konductor_core.models import Condition
     from konductor_core.pods.coordination import Coordination
     from konductor_core.values.identity import ObjectRef
 
@@ -49,6 +51,8 @@ class Step:
     """The barrier until which the pods of a run hold what they acquire, with the run in place of a key."""
     is_hold: bool = False
     """True for the acquire of a hold, until a barrier or until its Job has ended."""
+    condition: Condition | None = None
+    """What a wait of `wait-for` asks of its object, which may be of any kind. Such a wait only reads the object."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -73,6 +77,9 @@ class Steps:
 def annotated(wanted: Coordination, namespace: str) -> Steps:
     """Return the steps of a pod's annotations, in the order of the containers that the webhook adds."""
     steps = Steps()
+    for condition in wanted.conditions:
+        objects, timeout_ms = {reference_of(condition, namespace): 0}, wanted.conditions_timeout_ms
+        steps.before.append(Step("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
     arrivals = {
         each.ref(namespace): Step(
             "arrive",

@@ -1,0 +1,98 @@
+"""Checks the rules that `wait-for` has beyond those of a gate's conditions, and the Jobs that it may never see."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.check.findings import finding
+from konductor_core.pods.annotations import Annotation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from konductor_core.check.findings import Finding, Search
+    from konductor_core.check.pipeline import Workload
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["deleted_at_once", "of_other_run", "post_hooks", "scaled_to_zero"]
+
+_POST_HOOKS: Final = {
+    "helm.sh/hook": ("Helm with --wait", {"post-install", "post-upgrade", "post-rollback"}),
+    "argocd.argoproj.io/hook": ("Argo CD", {"PostSync"}),
+}
+"""For each annotation: the tool, and the hooks that it creates only when the ordinary workloads are ready."""
+_DELETE_POLICIES: Final = {
+    "helm.sh/hook-delete-policy": "hook-succeeded",
+    "argocd.argoproj.io/hook-delete-policy": "HookSucceeded",
+}
+
+
+def scaled_to_zero(search: Search) -> Iterator[Finding]:
+    """Find waits for a workload without replicas, or for its Service. An autoscaler may still add replicas."""
+    for waiter, ref, awaited in _awaited(search):
+        if all(workload.endless and not workload.pods for workload in awaited):
+            text = (
+                f"{waiter.ref.id} waits for {waiter.name_of(ref)}, but {waiter.name_of(awaited[0].ref)} is scaled to "
+                "zero: raise its replicas"
+            )
+            yield finding(waiter.part, (Annotation.WAIT_FOR,), text, certain=False)
+
+
+def of_other_run(search: Search) -> Iterator[Finding]:
+    """Find waits for a Job whose run differs from that of the pod."""
+    for waiter, job in _awaited_jobs(search):
+        depends_on_time = "$(scheduled" in waiter.run_pattern + job.run_pattern
+        if waiter.run and job.run and waiter.run != job.run and not depends_on_time:
+            text = (
+                f"{waiter.ref.id} of run {waiter.run} waits for {waiter.name_of(job.ref)}, which is of run {job.run}: "
+                f"give both the same {Annotation.RUN}"
+            )
+            yield finding(waiter.part, (Annotation.WAIT_FOR,), text)
+
+
+def post_hooks(search: Search) -> None:
+    """Warn of an awaited Job that is created only when its waiter is ready."""
+    for waiter, job in _awaited_jobs(search):
+        for annotation, (tool, hooks) in _POST_HOOKS.items():
+            late = hooks & _listed(job, annotation)
+            # The order of two hooks also depends on their weights.
+            if late and annotation not in waiter.part.annotations:
+                text = (
+                    f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, which is a {min(late)} hook, so {tool} may "
+                    f"wait for {waiter.ref.id} and never create the Job: make it an ordinary Job"
+                )
+                search.pipeline.warn(job.part, annotation, [text])
+
+
+def deleted_at_once(search: Search) -> None:
+    """Warn of an awaited Job that is deleted as soon as it has succeeded."""
+    for waiter, job in _awaited_jobs(search):
+        settings = [policy for annotation, policy in _DELETE_POLICIES.items() if policy in _listed(job, annotation)]
+        if job.part.spec.get("ttlSecondsAfterFinished") == 0:
+            settings.append("ttlSecondsAfterFinished: 0")
+        for setting in settings:
+            text = (
+                f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, which {setting} deletes when it succeeds, so "
+                "the pods may never see it complete: keep the Job until they have started"
+            )
+            search.pipeline.warn(job.part, setting, [text])
+
+
+def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workload]]]:
+    """Yield each waiter with a workload or a Service that it names, and the workloads that this name stands for."""
+    workloads = search.pipeline.workloads
+    for waiter in workloads:
+        for ref, _ in waiter.conditions:
+            if numbers := search.unhindered.numbers.get(ref):
+                yield waiter, ref, [workloads[at] for at in numbers]
+
+
+def _awaited_jobs(search: Search) -> Iterator[tuple[Workload, Workload]]:
+    for waiter, ref, awaited in _awaited(search):
+        if ref.kind == "Job":
+            yield waiter, awaited[0]
+
+
+def _listed(workload: Workload, annotation: str) -> set[str]:
+    return set(re.split(r"[,\s]+", str(workload.part.annotations.get(annotation, ""))))

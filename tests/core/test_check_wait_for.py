@@ -1,0 +1,201 @@
+"""What `koncli check` says of `wait-for`."""
+
+import pytest
+
+from koncli.commands.check import examine
+from konductor_core.check.check import check_alone
+from konductor_core.check.pipeline import Part
+from tests.local.running import konductor
+
+
+def workload(kind, name, spec, own=None, **annotations):
+    named = {f"konductor.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
+    pod = {"containers": [{"name": "main", "command": ["true"]}]}
+    pod["restartPolicy"] = "Never" if kind == "Job" else "Always"
+    template = {"metadata": {"annotations": named, "labels": {"app": name, "release": "2"}}, "spec": pod}
+    return {
+        "apiVersion": "batch/v1" if kind == "Job" else "apps/v1",
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "shop", "annotations": own or {}},
+        "spec": {"template": template, **spec},
+    }
+
+
+def job(name, spec=None, **more):
+    return workload("Job", name, spec or {}, **more)
+
+
+def server(name, replicas=2, **more):
+    return workload("Deployment", name, {"replicas": replicas}, **more)
+
+
+def cron_job(name, **more):
+    spec = {"schedule": "0 1 * * *", "jobTemplate": {"spec": job(name, **more)["spec"]}}
+    return job(name) | {"kind": "CronJob", "spec": spec}
+
+
+def service(name):
+    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"selector": {"app": name}}}
+
+
+def report_of(documents):
+    return examine([Part(body, "f", line) for line, body in enumerate(documents, 1)])
+
+
+MIGRATE, WEB = job("migrate"), server("web", wait_for="job/migrate")
+BARRIER, MUTEX = konductor("Barrier", "done", expected=1), konductor("Mutex", "m")
+KEYED = konductor("Barrier", "done", expected=1, keyed=True, timeout="1h")
+HOLD = {"acquire_mutex": "m", "hold_until": "barrier/done", "run": "1"}
+POST_HOOK = {"helm.sh/hook": "post-install, pre-upgrade"}
+DAY = "$(scheduled:%Y%m%d)"
+
+
+@pytest.mark.parametrize(
+    "documents",
+    [
+        [WEB, job("migrate", wait_for="svc/db, job/a"), server("db", wait_for="job/a"), service("db"), job("a")],
+        [server("web", wait_for="job/migrate-$(label:release)"), job("migrate-2")],
+        [server("web", wait_for="job/a, job/b", run="2"), job("a", run="$(label:release)"), job("b")],
+        [WEB, job("migrate", {"ttlSecondsAfterFinished": 600}, run="1", own={"helm.sh/hook": "pre-install"})],
+        [job("a", wait_for="job/b", own=POST_HOOK), job("b", own=POST_HOOK)],
+        [job("a", wait_for="barrier/done", run="1"), job("b", arrive_barrier="done", run="1"), KEYED],
+        [cron_job("a", wait_for=f"barrier/done/{DAY}"), cron_job("b", arrive_barrier=f"done/{DAY}"), KEYED],
+        [job("a", wait_for="job/b", acquire_mutex="m"), job("b", acquire_mutex="m"), MUTEX],
+        [job("a", {"activeDeadlineSeconds": 5400}, wait_for="job/b, job/c", wait_timeout="1h"), job("b"), job("c")],
+        [
+            job("a", wait_for="barrier/two:1", arrive_barrier="two"),
+            job("b", arrive_barrier="two"),
+            konductor("Barrier", "two", expected=2),
+        ],
+    ],
+)
+def test_waits_that_end_are_fine(documents):
+    assert report_of(documents).to_dict() == {"answer": "fine", "findings": []}
+
+
+@pytest.mark.parametrize(
+    "documents",
+    [
+        [job("a", **HOLD), job("b", wait_for="job/a", arrive_barrier="done", run="1"), MUTEX, KEYED],
+        [job("a", arrive_barrier="done", **HOLD), job("b", wait_for="barrier/done", run="1"), MUTEX, KEYED],
+        [job("a", wait_for="once/o=Pending"), konductor("Once", "o")],
+        [
+            server("web", wait_for="job/a", acquire_mutex="m") | {"kind": "DaemonSet"},
+            job("a", acquire_mutex="m"),
+            MUTEX,
+        ],
+        [cron_job("a", wait_for="job/b", run=DAY), job("b", run="20270101")],
+    ],
+)
+def test_waits_that_may_end_are_left_alone(documents):
+    report = report_of(documents)
+    assert (report.findings, report.warnings) == ((), ())
+
+
+@pytest.mark.parametrize(
+    "documents, text",
+    [
+        ([job("a", wait_for="job/a")], "never: job/a waits for job/a"),
+        (
+            [job("a", wait_for="job/migrate, job/b"), job("b", wait_for="job/a"), MIGRATE],
+            "never: job/a waits for job/b, which waits for job/a",
+        ),
+        (
+            [job("a", wait_for="other/job/x, job/a")],
+            "never: job/a waits for job/a",
+        ),
+        (
+            [server("web", wait_for="service/web"), service("web")],
+            "never: deployment/web waits for service/web, which waits for deployment/web",
+        ),
+        (
+            [job("a", wait_for="job/b", arrive_barrier="done"), job("b", wait_barrier="done"), BARRIER],
+            "never: job/a waits for job/b, which waits for barrier/done, which waits for job/a",
+        ),
+        (
+            [job("a", wait_for="gate/g"), konductor("Gate", "g", conditions=[{"type": "Job", "name": "a"}])],
+            "never: job/a waits for gate/g, which waits for job/a",
+        ),
+        (
+            [job("a", wait_for="ds/b", acquire_mutex="m"), workload("DaemonSet", "b", {}, acquire_mutex="m"), MUTEX],
+            "never: daemonset/b holds mutex/m as long as it runs, and job/a needs it after",
+        ),
+        (
+            [
+                job("a", **HOLD),
+                job("b", wait_for="job/a", acquire_mutex="m"),
+                job("c", wait_for="job/b", arrive_barrier="done", **HOLD),
+                MUTEX,
+                KEYED,
+            ],
+            "perhaps never: job/a holds mutex/m until barrier/done/1, where job/c cannot arrive",
+        ),
+        ([BARRIER, job("a", wait_for="barrier/done")], "never: barrier/done expects 1 arrival, and none"),
+        (
+            [WEB, job("migrat")],
+            "never: deployment/web waits for job/migrate, which no manifest defines: did you mean job/migrat?",
+        ),
+        ([job("a", wait_for="job/b-$(label:release)"), job("b-1")], "never: job/a waits for job/b-2, which no"),
+        (
+            [WEB, cron_job("migrate")],
+            "never: deployment/web waits for job/migrate, which no manifest defines: the Jobs of cronjob/migrate",
+        ),
+        (
+            [job("a", wait_for="job/b", run="2"), job("b", run="1")],
+            "never: job/a of run 2 waits for job/b, which is of run 1",
+        ),
+        (
+            [job("a", wait_for="deploy/db"), server("db", 0)],
+            "perhaps never: job/a waits for deployment/db, but deployment/db is scaled to zero",
+        ),
+        (
+            [job("a", wait_for="svc/db"), server("db", 0), service("db")],
+            "perhaps never: job/a waits for service/db, but deployment/db is scaled to zero",
+        ),
+    ],
+)
+def test_a_wait_without_an_end_has_one_finding(documents, text):
+    (finding,) = report_of(documents).findings
+    assert str(finding).startswith(f"f:1: {text}")
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "certificate.cert-manager.io/web",
+        "other/service/db",
+        "other/job/migrate",
+        "pod/db-0",
+        "deployment/db:3",
+        "job/nightly-29953290",
+        f"job/load-{DAY}",
+        "job/load-$(label:batch.kubernetes.io/controller-uid)",
+    ],
+)
+def test_what_only_a_cluster_knows_is_a_warning(condition):
+    other = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "other"}}
+    report = report_of([cron_job("a", wait_for=condition), server("db"), cron_job("nightly"), other])
+    assert (report.answer, report.findings) == ("unknown", ())
+    (warning,) = report.warnings
+    assert "cannot judge" in warning
+
+
+@pytest.mark.parametrize(
+    "spec, own, text",
+    [
+        ({}, POST_HOOK, "is a post-install hook"),
+        ({}, {"argocd.argoproj.io/hook": "PostSync"}, "is a PostSync hook"),
+        ({}, {"helm.sh/hook-delete-policy": "hook-failed,hook-succeeded"}, "hook-succeeded deletes"),
+        ({}, {"argocd.argoproj.io/hook-delete-policy": "HookSucceeded"}, "HookSucceeded deletes"),
+        ({"ttlSecondsAfterFinished": 0}, {}, "ttlSecondsAfterFinished: 0 deletes"),
+    ],
+)
+def test_a_job_that_comes_too_late_or_goes_too_early_is_a_warning(spec, own, text):
+    (warning,) = report_of([WEB, job("migrate", spec, own=own), job("unawaited", spec, own=own)]).warnings
+    assert warning.startswith("f:2: warning: deployment/web waits for job/migrate")
+    assert text in warning
+
+
+def test_the_webhook_says_nothing_of_objects_that_it_does_not_see():
+    waits = "job/migrate, service/db, other/gate/g, certificate.cert-manager.io/web"
+    assert check_alone(server("web", wait_for=waits, acquire_semaphore="s", run="2")) == []
