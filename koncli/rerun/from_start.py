@@ -6,9 +6,9 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
-from koncli.rerun.plan import Reset, last_attempt, make_plan
+from koncli.rerun.plan import Reset, has_succeeded, last_attempt, make_plan
 from koncli.rerun.restarts import is_superseded
-from koncli.rerun.victims import was_superseded
+from koncli.rerun.victims import is_gated, was_superseded
 from konductor_core.errors import Denied
 from konductor_core.explain.live.sentences import named
 from konductor_core.gates.evaluate import references
@@ -52,9 +52,10 @@ def plan_from_start(state: ClusterState, chosen: Sequence[PipelineJob], usual: P
         )
     graph = _Graph(state, seeds, holds)
     jobs, latches = graph.repeated()
+    repeated = {*latches, *graph.absent, *(job.ref("Job") for job in jobs)}
     for job in jobs:
-        _check_repeatable(state, job)
-        if not force and graph.before[job.ref("Job")].isdisjoint(latches):
+        _check_repeatable(state, job, repeated)
+        if not force and graph.before[job.ref("Job")].isdisjoint(repeated):
             _check_order(job, jobs, holds)
     plan = make_plan(state, jobs, state.objects, all_indexes=True, force=force, from_start=True)
     if plan.postponed:
@@ -77,11 +78,16 @@ class _Graph:
         self._after: dict[ObjectRef, set[ObjectRef]] = defaultdict(set)
         self._latches: set[ObjectRef] = set()
         runs = {job.run for job in seeds} | {hold.record.run for hold in holds}
-        known = [job for job in state.jobs.values() if job.run in runs and not _is_of_earlier_epoch(state, job, holds)]
+        # `wait-for` accepts a Job without a run in every run.
+        awaited = {name for job in state.jobs.values() for name in job.awaited_jobs}
+        known = [job for job in state.jobs.values() if job.run in runs or (not job.run and job.name in awaited)]
+        known = [job for job in known if not _is_of_earlier_epoch(state, job, holds)]
         self._jobs = {job.ref("Job"): job for job in (*known, *seeds) if last_attempt(known, job) is job}
         for node, job in self._jobs.items():
             for ref in job.waits:
                 self._link(self._node(ref, job.run), node)
+            for name in job.awaited_jobs:
+                self._link(node._replace(name=name), node)
             for ref in job.arrives | job.adds:
                 self._link(node, self._node(ref, job.run))
         self._seeds = {last_attempt(known, job).ref("Job") for job in seeds}
@@ -174,11 +180,21 @@ def _is_of_step(arrival: Arrival | Member, step: HoldStep) -> bool:
     return arrival.id == step.name or is_of_job(arrival, step.job or step.name)
 
 
-def _check_repeatable(state: ClusterState, job: PipelineJob) -> None:
+def _still_waits(state: ClusterState, job: PipelineJob, repeated: Collection[ObjectRef]) -> bool:
+    """Tell if an active Job will wait for the repeated work."""
+    names = [name for name in job.awaited_jobs if ObjectRef("Job", job.namespace, name) in repeated]
+    if names:
+        # A Job that has passed another one never waits for it again, whatever else it waits for now.
+        is_any_met = any(name in state.jobs and has_succeeded(state, state.jobs[name]) for name in names)
+        return not is_any_met and all(map(is_gated, job.pods))
+    awaited = [state.read(ref, job.run) for ref in job.annotated_waits]
+    return not all(status and status.phase in {"Open", "Done"} for status in awaited)
+
+
+def _check_repeatable(state: ClusterState, job: PipelineJob, repeated: Collection[ObjectRef]) -> None:
     """Raise `Denied` unless a Job can be replaced, or has not got past its waits yet."""
     if job.is_active:
-        awaited = [state.read(ref, job.run) for ref in job.annotated_waits]
-        if all(status and status.phase in {"Open", "Done"} for status in awaited):
+        if not _still_waits(state, job, repeated):
             raise Denied(
                 f"job/{job.name} has not ended, so the run cannot be repeated from its start",
                 hint="nothing was changed; repeat the command when the Job has ended",

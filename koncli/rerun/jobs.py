@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import InvalidInput
+from konductor_core.gates.evaluate import reference_of
 from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK
 from konductor_core.pods.coordination import Coordination
 from konductor_core.values.holds import HoldEnd
@@ -28,7 +29,7 @@ from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cro
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from konductor_core.models import Failure
+    from konductor_core.models import Condition, Failure
     from konductor_core.values.identity import ObjectRef
 
 Json = dict[str, Any]
@@ -41,7 +42,7 @@ class PipelineJob(KubeJob):
     its `failure`. `work` is the name that all attempts share, by default as the webhook has noted it in the Job's
     `pods`. The objects in `waits` and `arrives` lack the `run` as their key. `mutexes` are those of its namespace that
     the annotations of all its pods acquire. `hold` is the barrier until which they hold their `locks`, with the run in
-    place of a key.
+    place of a key. `awaited_jobs` are the names of the Jobs of its namespace whose success its `wait-for` needs.
     """
 
     def __init__(
@@ -67,6 +68,7 @@ class PipelineJob(KubeJob):
         differs_by_index = any(JOB_INDEX in text for name, text in annotations.items() if name.startswith(PREFIX))
         self.annotated_waits: set[ObjectRef] = set()
         self.waits: set[ObjectRef] = set()
+        self.awaited_jobs: set[str] = set()
         self._arrival_ids: list[dict[ObjectRef, str]] = []
         self.locks: set[ObjectRef] = set()
         mutexes = []
@@ -76,6 +78,8 @@ class PipelineJob(KubeJob):
             steps = list(called(pod["spec"], self.namespace))
             self.run, self.arrive_on = asked.run, asked.arrive_on if asked.arrives else "command"
             self.is_last_try = asked.is_last_try
+            for condition in asked.conditions:
+                self._add_condition(condition)
             self.annotated_waits |= {wait.ref(self.namespace) for wait in asked.waits}
             self.waits |= self.annotated_waits | {step.ref for step in steps if step.verb == "wait"}
             acquired = {each.ref(self.namespace) for each in asked.acquires}
@@ -89,6 +93,18 @@ class PipelineJob(KubeJob):
             )
         self.arrives = {ref for arrival_ids in self._arrival_ids for ref in arrival_ids}
         self.mutexes = set.intersection(*mutexes)
+
+    def _add_condition(self, condition: Condition) -> None:
+        """Note a condition of `wait-for` that puts the Job behind other work of its namespace."""
+        ref = reference_of(condition, self.namespace)
+        if ref.namespace != self.namespace:
+            return
+        if ref.kind == "Job" and condition.wanted == "Complete":
+            self.awaited_jobs.add(ref.name)
+        elif ref.kind in set(Kind) and condition.wanted in {"Open", "Done"}:
+            self.waits.add(ref)
+            if condition.value is None:  # else pods may start while the barrier is closed
+                self.annotated_waits.add(ref)
 
     @classmethod
     def scheduled(cls, cron_job: Json, moment: datetime, failure: Failure | None = None) -> PipelineJob:

@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from koncli.rerun.arrivals import JobArrivals
-from koncli.rerun.victims import failed_in_wait, was_superseded
+from koncli.rerun.victims import failed_behind, failed_in_wait, was_superseded
+from koncli.rerun.wait_for import futile_waits, refuse_early_start
 from konductor_core.errors import Denied
 from konductor_core.explain.live.graph import failures, unmet
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
@@ -107,6 +108,11 @@ class Plan:
     gone: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
+    @property
+    def starting(self) -> dict[str, PipelineJob]:
+        """The Jobs to start, by name."""
+        return {start.job.name: start.job for start in self.start}
+
 
 def make_plan(
     namespace: Namespace,
@@ -120,7 +126,7 @@ def make_plan(
     """Return the repair of these Jobs and objects, and of all that has failed because of them.
 
     With `from_start`, the chosen Jobs start even if their work is done.
-    Raises `Denied` if a CronJob forbids it, unless `force` is given.
+    Raises `Denied` if a CronJob forbids it or a Job would start too early, unless `force` is given.
     """
     plan = Plan(from_start=from_start)
     futile, closed = _behind_superseded(namespace, chosen)
@@ -151,6 +157,8 @@ def make_plan(
                 statuses[barrier.ref] = barrier
     if not force:
         _respect_forbid(namespace, plan)
+        refuse_early_start(namespace.jobs, plan.starting)
+    plan.warnings += futile_waits(namespace.jobs, plan.starting)
     _note_failures(plan, statuses.values(), jobs)
     failed = [status for status in statuses.values() if status.phase == "Failed"]
     plan.reopen = sorted(failed, key=lambda status: isinstance(status, GateStatus))  # gates depend on the others
@@ -174,6 +182,7 @@ def _with_victims(
         causes = {*closed, *(ObjectRef("Job", job.namespace, job.name) for job in jobs.values())}
         closed |= {gate.ref: gate for gate in namespace.gates if any(row.ref in causes for row in unmet(gate))}
         jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_held_up(namespace, job, closed)}
+        jobs |= {job.name: job for job in candidates if job.name not in jobs and _is_behind(namespace, job, jobs)}
         if size == len(jobs) + len(closed):
             return jobs, closed
 
@@ -205,6 +214,22 @@ def _is_held_up(namespace: Namespace, job: PipelineJob, closed: Collection[Objec
     if job.is_active or job.deleted_ms is not None:  # the rerun that deleted it has decided already
         return bool(waits)
     return any(failed_in_wait(job, wait, namespace.history(status)) for wait, status in waits.items())
+
+
+def _is_behind(namespace: Namespace, job: PipelineJob, jobs: Mapping[str, PipelineJob]) -> bool:
+    """Tell if a Job's `wait-for` waits for one of these Jobs, or the Job has failed in that wait."""
+    if job.outcome == "Complete":
+        return False
+    unmet_jobs = [jobs[name] for name in job.awaited_jobs & jobs.keys() if not has_succeeded(namespace, jobs[name])]
+    if job.is_active or job.deleted_ms is not None:
+        return bool(unmet_jobs)
+    return any(failed_behind(job, awaited) for awaited in unmet_jobs)
+
+
+def has_succeeded(namespace: Namespace, job: PipelineJob) -> bool:
+    """Tell if a Job is complete, and is not reported as failed. It may have exited with 0 when it was stopped."""
+    targets = _read_all(namespace, job.arrives, job.run).values()
+    return job.outcome == "Complete" and not any(row.job == job.name for status in targets for row in failures(status))
 
 
 def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> str:

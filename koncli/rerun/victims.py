@@ -87,6 +87,22 @@ def failed_in_wait(job: PipelineJob, wait: ObjectRef, history: History) -> bool:
     return was_waiting and (job.created_ms or history.epoch_ms) >= history.closed_ms
 
 
+def failed_behind(job: PipelineJob, awaited: PipelineJob) -> bool:
+    """Tell if a failed Job has failed in its `wait-for`, which names a Job that has not succeeded."""
+    if job.ended_ms < awaited.first_created_ms:
+        return False
+    pods = _last_failed_pods(job.pods)
+    if pods:
+        return all(map(is_gated, pods))
+    # The pods are gone. They may have passed an earlier Job of that name, or a minimum of completions.
+    return bool(job.created_ms) and awaited.created_ms <= job.created_ms + _CREATION_LAG_MS and not awaited.succeeded
+
+
+def is_gated(pod: KubePod) -> bool:
+    """Tell if a pod has never got past Konductor's scheduling gate."""
+    return {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ())
+
+
 def was_superseded(job: PipelineJob, read: Callable[[ObjectRef], Status | None]) -> bool:
     """Tell if `onConflict` would end a Job, or has: by the controller's report, its last pods or its failure policy."""
     if any(_is_overtaken(job, read(ref)) for ref in job.mutexes):
@@ -121,7 +137,7 @@ def _last_failed_pods(pods: Sequence[KubePod]) -> list[KubePod]:
 
 
 def _pod_failed_in_wait(job: PipelineJob, pod: KubePod, wait: ObjectRef, history: History) -> bool:
-    if {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ()):
+    if is_gated(pod):
         return wait in job.annotated_waits and _is_about(pod.status.get("message") or "", wait)
     containers = {container["name"]: container for container in (*pod.init_containers, *pod.app_containers)}
     for state in (*pod.init_statuses, *pod.app_statuses):
