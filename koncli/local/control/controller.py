@@ -13,6 +13,7 @@ from konductor_core.errors import KonductorError
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import origins
 from konductor_core.pods.annotations import LEASE_LOST
+from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
 from konductor_core.work import pods
 from konductor_core.work.decisions import stop_after_loss
@@ -67,7 +68,7 @@ class LocalController:
         await self._clean_up(pod)
 
     async def _schedule(self, pod: Pod) -> None:
-        """Hold back a pod with `wait-mode: schedule` until its waits have ended; fail it if one never can."""
+        """Hold back a pod that has the scheduling gate until its waits have ended; fail it if one never can."""
         if not pod.gated:
             return
         pod.started = time.monotonic()
@@ -85,8 +86,18 @@ class LocalController:
 
     async def _wait(self, pod: Pod) -> str:
         """Return the reason why the pod cannot be scheduled, or an empty text once it can."""
+        wanted = pod.spec.coordination
+        timeout_ms = wanted.conditions_timeout_ms
+        try:
+            # Without a least time, a very short timeout would fail a pod before its first judgement.
+            async with asyncio.timeout(None if timeout_ms is None else max(timeout_ms / 1000, 1)):
+                await pod.until_conditions_met()
+        except TimeoutError:
+            return f"has waited {to_text(timeout_ms or 0)} for {pod.awaited or 'its conditions'}"
+        if wanted.wait_mode != "schedule":  # init containers do the other waits
+            return ""
         k = self._k.in_namespace(pod.identity.namespace)
-        for wait in pod.spec.coordination.waits:
+        for wait in wanted.waits:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
             try:
                 holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}

@@ -153,5 +153,7 @@ def _pod_row(pod: Pod) -> tuple[Span, ...]:
     current = [run for run in pod.containers.values() if run.phase in ("running", "backoff")]
     said = next((Text.from_ansi(run.tail[-1]).plain for run in reversed(current) if run.tail), "")
     doing = ", ".join(run.container.name for run in current)
+    if pod.unmet:
+        said = f"waits for {pod.awaited}"
     last = pod.why if pod.phase == FAILED else said
     return Span(pod.label), Span(state, color), Span(age), Span(doing, "dim"), Span(last, "dim")

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from koncli.local.pods.podspec import Container, PodSpec
     from koncli.local.pods.values import Identity
     from koncli.local.pods.volumes import PodVolumes
+    from konductor_core.gates.wait_for import Unmet
     from konductor_core.work.decisions import Stop
 
 LAST_LINES = 12
@@ -104,8 +105,19 @@ class Pod:
         self._stopping = asyncio.Event()
         self._expired = False
         self._grace_ms = spec.grace_ms
-        self.gated = bool(spec.coordination.waits) and spec.coordination.wait_mode == "schedule"
+        wanted = spec.coordination
+        self.gated = bool(wanted.conditions) or (bool(wanted.waits) and wanted.wait_mode == "schedule")
         """True while it is held back until its waits have ended."""
+        self.unmet: list[Unmet] = []
+        """The conditions of `wait-for` that were not met when they were last judged."""
+        self.conditions_met = asyncio.Event()
+        if not wanted.conditions:
+            self.conditions_met.set()
+
+    @property
+    def awaited(self) -> str:
+        """Its unmet conditions: `job/migrate: Running, 0/1 completions`."""
+        return "; ".join(condition.describe(self.identity.namespace) for condition in self.unmet)
 
     @property
     def why(self) -> str:
@@ -179,6 +191,11 @@ class Pod:
         if stop.is_marked and not self.stopping:
             self.stop_mark = stop.reason
         await self.fail(stop.reason)
+
+    async def until_conditions_met(self) -> None:
+        """Have its `wait-for` judged, and wait until that is met."""
+        self._events.changed()
+        await self.conditions_met.wait()
 
     async def until_stopping(self) -> None:
         """Wait until the pod is being deleted, or has ended."""

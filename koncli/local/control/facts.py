@@ -1,0 +1,112 @@
+"""The states of the objects that conditions name in a local run."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from koncli.local.control.bodies import job_body, pod_body, replicas_body
+from konductor_core.errors import InvalidInput, NotFound
+from konductor_core.flows.reading import snapshots
+from konductor_core.gates.facts import FACTS, NO_ENDPOINTS, Fact, endpoints_fact, fact_of, service_fact
+from konductor_core.models.gate import STATES
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.durations import HEARTBEAT
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.kube_objects import KubeObject
+from konductor_core.work.attempts import Attempt
+from konductor_core.work.superseded import workload_fact
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+    from koncli.local.pipeline import LocalCluster
+    from konductor_core import AsyncKonductor
+    from konductor_core.models import Status
+
+
+class RunFacts:
+    """Reads for one round of evaluations. After `due_ms`, time alone may have changed what was read."""
+
+    def __init__(self, k: AsyncKonductor, cluster: LocalCluster) -> None:
+        self._k = k
+        self._cluster = cluster
+        self.due_ms = HEARTBEAT
+        self._facts: dict[tuple[ObjectRef, str], Fact | None] = {}
+
+    async def of(self, targets: Iterable[ObjectRef], remedy: str) -> dict[ObjectRef, Fact]:
+        """Return the facts of the objects that exist. `remedy` is for those that a local run cannot judge."""
+        known = {}
+        for target in targets:
+            if (target, remedy) not in self._facts:  # many pods may wait for one Job
+                self._facts[target, remedy] = await self._fact(target, remedy)
+            if fact := self._facts[target, remedy]:
+                known[target] = fact
+        return known
+
+    async def _fact(self, reference: ObjectRef, remedy: str) -> Fact | None:
+        """Return the state of an object that a condition names, None if it does not exist."""
+        if reference.kind not in STATES:
+            return Fact("a local run cannot judge its kind", remedy=remedy)
+        if reference.kind == "Service":
+            return _service_fact(self._cluster, reference, remedy)
+        if reference.kind in FACTS:
+            return await self._workload_fact(reference)
+        try:
+            return fact_of(await self.read(reference))
+        except NotFound:
+            return None
+        except InvalidInput as error:  # the object is not keyed
+            return Fact(str(error))
+
+    async def _workload_fact(self, reference: ObjectRef) -> Fact | None:
+        body = _body(self._cluster, reference)
+        if body is None:
+            return None
+        pods: list[Attempt] = []
+        run = ""
+        for job in self._cluster.jobs:
+            if ObjectRef("Job", job.spec.pod.namespace, job.name) == reference:
+                pods += filter(None, (Attempt.read(pod_body(pod)) for pod in job.pods))
+                run = job.spec.pod.coordination.run  # unlike the template, it has `--run` and the variables' values
+        return replace(await self._k.driver.run(workload_fact(reference.kind, body, pods)), run=run)
+
+    async def read(self, reference: ObjectRef) -> Any:  # noqa: ANN401 - each kind has its own status
+        """Read a Konductor object, and note when time changes it. Raises `NotFound`."""
+        keys = ObjectKeys(reference.namespace, Kind(reference.kind), reference.name, reference.key)
+        status: Status = await self._k.driver.run(snapshots.glance(keys))
+        if status.next_change_ms >= 0:
+            self.due_ms = min(self.due_ms, status.next_change_ms)
+        return status
+
+
+def _service_fact(cluster: LocalCluster, reference: ObjectRef, remedy: str) -> Fact | None:
+    """Return the state of a Service of the run: its endpoints are the ready pods that it selects."""
+    body = cluster.services.get((reference.namespace, reference.name))
+    if body is None:
+        return None
+    try:
+        service = KubeObject(body)
+        pods = [pod for pod in cluster.pods if pod.spec.namespace == reference.namespace]
+        ready = sum(pod.ready and not pod.stopping and service.selects(pod.spec.labels) for pod in pods)
+    except InvalidInput as error:
+        return Fact(str(error))
+    if (fact := service_fact(body)) != NO_ENDPOINTS:
+        return fact
+    if not service.spec.get("selector"):
+        return Fact("a local run cannot judge a Service without a selector", remedy=remedy)
+    return endpoints_fact(ready)
+
+
+def _body(cluster: LocalCluster, reference: ObjectRef) -> Mapping[str, Any] | None:
+    """Return a workload of the run as the API server would, with the fields that gates read."""
+    named = reference.namespace, reference.name
+    if reference.kind == "Job":
+        return next((job_body(each) for each in cluster.jobs if (each.spec.pod.namespace, each.name) == named), None)
+    if reference.kind != "Pod":
+        for workload in cluster.replicas:
+            if ObjectRef(workload.spec.kind, workload.spec.pod.namespace, workload.name) == reference:
+                return replicas_body(workload)
+        return None
+    pod = next((each for each in cluster.pods if (each.spec.namespace, each.name) == named), None)
+    return None if pod is None else pod_body(pod, is_bare=pod in cluster.bare)

@@ -1,0 +1,118 @@
+"""`wait-for` in a local run."""
+
+from contextlib import asynccontextmanager
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+import yaml
+
+from koncli.local.control.conditions import PodConditions
+from koncli.local.control.facts import RunFacts
+from koncli.local.display.page import RunSource
+from koncli.local.pipeline import LocalCluster
+from koncli.ui.uses import Use
+from konductor_core import AsyncKonductor
+from konductor_core.flows.reading import gated_pods
+from konductor_core.settings.config import Settings
+from tests.local.control.test_annotated import annotated
+from tests.local.manifests.test_documents import read
+from tests.local.running import bare_pod, deployment, job, konductor
+
+MIGRATE = annotated(job("migrate", "echo migrated"), run="$(label:job-name)")
+
+
+@asynccontextmanager
+async def judging(server, folder, wait_for, *runs):
+    """Yield a run in which nothing starts, with one waiting pod for each of the `runs`."""
+    pods = [bare_pod(run, "true") for run in runs]
+    for pod, run in zip(pods, runs, strict=True):
+        pod["metadata"]["annotations"] = {"konductor.io/wait-for": wait_for, "konductor.io/run": run}
+    cluster = LocalCluster(read(folder, yaml.safe_dump_all([MIGRATE, *pods])), {"default": Mock()}, *[Mock()] * 3)
+    async with AsyncKonductor(server.url, namespace="default") as k:
+        said = []
+        conditions = PodConditions(k, cluster, said.append)
+
+        async def waiting():
+            await conditions.judge(RunFacts(k, cluster))
+            noted = [pod.name for pod in await k.driver.run(gated_pods.read("default"))]
+            assert noted == [pod.name for pod in cluster.pods if not pod.conditions_met.is_set()]
+            return noted
+
+        yield SimpleNamespace(k=k, job=cluster.jobs[0], waiting=waiting, said=said)
+
+
+async def test_a_pod_waits_until_the_job_of_its_run_has_succeeded_and_each_state_is_said_once(any_server, tmp_path):
+    async with judging(any_server, tmp_path, "job/migrate", "migrate", "other") as run:
+        for run.job.phase in ("", "", "Failed"):
+            assert await run.waiting() == ["migrate", "other"]
+        run.job.phase = "Complete"
+        assert await run.waiting() == ["other"]
+    assert [line.partition(",")[0] for line in run.said] == [
+        "pod migrate waits for job/migrate: Pending",
+        "pod other waits for job/migrate: not of run other",
+        "pod migrate waits for job/migrate: Failed",
+    ]
+
+
+async def test_all_conditions_must_hold_at_once_and_the_run_is_the_key(any_server, tmp_path):
+    async with judging(any_server, tmp_path, "barrier/b, gate/g", "v1", "v2") as run:
+        await run.k.barrier("b").define(1, keyed=True)
+        await run.k.gate("g").define()
+        await run.k.gate("g").open()
+        assert await run.waiting() == ["v1", "v2"]
+        await run.k.gate("g").close()
+        await run.k.barrier("b", key="v1").arrive("a")
+        assert await run.waiting() == ["v1", "v2"]
+        await run.k.gate("g").open()
+        assert await run.waiting() == ["v2"]
+        await run.k.barrier("b", key="v2").arrive("a")
+        assert await run.waiting() == []
+
+
+def test_the_page_has_the_arrows_before_a_pod_starts(tmp_path):
+    documents = read(tmp_path, yaml.safe_dump_all([MIGRATE, annotated(job("load", "true"), wait_for="job/migrate")]))
+    source = RunSource(Settings.load({}, {}), documents.pipeline, dict, is_embedded=True)
+    assert source.planned("default") == [Use("load", "job/migrate", "waits")]
+
+
+def test_jobs_run_in_the_order_of_their_conditions(local):
+    done = local.run(
+        annotated(job("report", "echo reported"), wait_for="job/load, gate/g", run="v1"),
+        annotated(job("load", "echo loaded"), wait_for="job/migrate"),
+        konductor("Gate", "g", keyed=True, conditions=[{"type": "Job", "name": "migrate"}]),
+        MIGRATE,
+    )
+    assert (done.code, done.said()) == (0, ["migrated", "loaded", "reported"]), done
+    assert "waits for job/load: " in done.out
+
+
+@pytest.mark.extended
+def test_other_waits_follow_in_init_containers(local):
+    gang = {"wait_for": "service/db", "wait_barrier": "b", "arrive_barrier": "b", "arrive_on": "start"}
+    done = local.run(
+        annotated(job("load", "echo loaded", job={"completions": 2, "parallelism": 2}), **gang),
+        konductor("Barrier", "b", expected=2),
+        annotated(deployment("db", "exec sleep 60"), wait_for="job/migrate"),
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": {"selector": {"app": "db"}}},
+        MIGRATE,
+        args=("--run", "v1"),
+    )
+    assert (done.code, done.said()) == (0, ["migrated", "loaded", "loaded"]), done
+    assert "waits for service/db: NotReady" in done.out
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "name, annotations, args, code, text",
+    [
+        ("migrate", {}, (), 1, "FAILED job/migrate"),
+        ("", {"wait_timeout": "1s"}, (), 1, "is never scheduled: has waited 1s for job/migrate"),
+        ("", {}, ("--timeout", "3s"), 3, "when the time was over:\n--   job/migrate"),
+    ],
+)
+def test_a_wait_in_vain_starts_nothing_and_is_reported(local, *, name, annotations, args, code, text):
+    once = {"backoffLimit": 0}
+    load = annotated(job("load", "echo loaded", job=once), wait_for="job/migrate", **annotations)
+    done = local.run(load, *([job(name, "false", job=once)] if name else []), args=args)
+    assert (done.code, done.said(), text in done.out) == (code, [], True), done
