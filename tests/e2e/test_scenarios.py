@@ -11,7 +11,7 @@ HANDFUL = [
     "work=indexed lock=slots shared=yes hold=barrier wait-mode=schedule event=paused",
     "lock=rwmutex behind=gate created=in-turn step=test app=fails",
     "work=tool lock=semaphore keyed=yes several=yes on-lost=delete-pod on-term=exits-0 event=lease-lost",
-    "hold=job on-term=lingers event=eviction",
+    "behind=wait-for hold=job on-term=lingers event=eviction",
 ]
 
 

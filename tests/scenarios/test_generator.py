@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.e2e.scenarios.__main__ import choose, main
+from tests.e2e.scenarios.manifests import Manifests
 from tests.e2e.scenarios.runner import waves
 from tests.e2e.scenarios.scenario import all_pairs, at_random, conflict
 from tests.e2e.scenarios.table import TABLE
@@ -39,6 +40,14 @@ def test_the_printed_values_repeat_a_scenario():
 def test_random_scenarios_have_the_fixed_values():
     scenarios = choose(1, "", "hold=job lock=Skip", 20)
     assert [(scenario["hold"], scenario["lock"]) for scenario in scenarios] == [("job", "Skip")] * 20
+
+
+def test_wait_for_is_the_only_wait_of_the_second_step():
+    (scenario,) = choose(1, "behind=wait-for", "", None)
+    job = Manifests(scenario, "ns", "ns", "recorder", "node", "batch").job(scenario.test)
+    annotations = job["spec"]["template"]["metadata"]["annotations"]
+    waits = {name: value for name, value in annotations.items() if "wait" in name}
+    assert waits == {"konductor.io/wait-for": f"job/{scenario.deploy.name}"}
 
 
 def test_each_scenario_is_in_one_wave_of_its_own_outage_that_fits_the_cluster():

@@ -143,7 +143,7 @@ def _of_step(stage: Stage, submission: Submission) -> Iterator[Planted]:
     is_interrupted = any(end.code != 0 or end.attempt in stage.apps.signalled for end in ends)
     is_refused = any(map(pods.refusal, stage.pods_of(submission, gone_too=True)))
     if outcome == "deleted":
-        yield Planted("deletion", name, _FAILED)
+        yield Planted("deletion", name, (*_FAILED, "absent") if scenario.test.awaits_job else _FAILED)
     elif outcome == "failed" and is_refused and _has_lost_hold(stage, submission):
         yield Planted("lost-hold", scenario.lock)
     elif outcome == "failed" and (is_interrupted or not scenario.traits.is_healthy):

@@ -118,7 +118,9 @@ class Manifests:
             annotations["acquire-mutex"] = f"{request}, schema" if "acquire-mutex" in annotations else "schema"
         if self.host != self.namespace:
             annotations["acquire-namespace"] = self.host
-        if step.waits_for:
+        if step.awaits_job:
+            annotations["wait-for"] = step.waits_for
+        elif step.waits_for:
             annotations[f"wait-{scenario['behind']}"] = "deployed"
         if scenario["hold"] == "job":
             annotations["hold-until"] = "job"

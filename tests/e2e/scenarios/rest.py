@@ -134,14 +134,28 @@ def _of_konductor(stage: Stage, locks: list[Document], replacements: set[str]) -
         if lease.get("hold") and not pods.named_in([lease]) and _has_ended(stage, lease["holder"]):
             yield Motion(f"the hold {lease['holder']} has not ended", 20, needs_cpu=False)
     for pod in stage.living_pods():
-        name, latch = pods.name(pod), stage.step_of(pod).waits_for
-        is_behind_latch = latch and stage.phases().get(latch, "Waiting") == "Waiting"
-        if pods.is_waiting(pod) and not is_behind_latch and name not in queued | replacements:
+        name = pods.name(pod)
+        if pods.is_waiting(pod) and not _is_behind_deploy(stage, pod) and name not in queued | replacements:
             yield Motion(f"{name} has neither queued nor started: {pods.states(pod)}", 45)
         if name in holding and queued and (pods.lacks_image(pod) or pods.is_unschedulable(pod)):
             yield Motion(f"{name} has kept permits that it cannot use", 20, needs_cpu=False)
         if name in holding and jobs.is_active(pod) and any(lease.get("supersededBy") for lease in locks[0]["holders"]):
             yield Motion(f"{name} has not been stopped for the newer request", 45)
+
+
+def _is_behind_deploy(stage: Stage, pod: Document) -> bool:
+    """Tell whether a pod has a reason not to ask for its lock yet."""
+    step, deploy = stage.step_of(pod), stage.scenario.deploy
+    if not step.awaits_job:
+        return bool(step.waits_for) and stage.phases().get(step.waits_for, "Waiting") == "Waiting"
+    if not pod["spec"].get("schedulingGates"):
+        return False
+    job = stage.latest(deploy)
+    if stage.work.outcome(job) != "succeeded":
+        return True
+    # Konductor may have stopped an app that then exited with 0. Such a Job does not arrive either.
+    was_stopped = any(attempt.submission is job for attempt in stage.apps.signalled)
+    return was_stopped and stage.phases().get(deploy.arrives_at) != "Open"
 
 
 def _has_ended(stage: Stage, hold: str) -> bool:

@@ -168,15 +168,20 @@ class Order:
             if latch in rest.opened:
                 early.append((step, latch, f"{latch} is open"))
         for step, latch, text in early:
-            if step not in self._done:
-                kind = latch.partition("/")[0]
-                submissions = [submission for submission in self._submissions if submission.step == step]
+            kind = latch.partition("/")[0]
+            submissions = [submission for submission in self._submissions if submission.step == step]
+            # Unlike an open barrier, the success of an earlier Job does not count for `wait-for`.
+            is_done = self._is_complete(submissions[-1], rest) if kind == "job" and submissions else step in self._done
+            if not is_done:
                 check = f"early-{kind}"
                 if any(map(self._state.is_superseded, submissions)):
                     check = f"superseded-opens-{kind}"
                 elif any(attempt.step == step and self._is_stopped(attempt) for attempt in self._unfinished):
                     check = f"stopped-opens-{kind}"
                 yield Finding(2, check, f"{text}, and {step.name} has not succeeded")
+
+    def _is_complete(self, job: Submission, rest: Rest) -> bool:
+        return rest.counted.get(job, 0) >= job.step.width and self._has_arrived(job, rest)
 
     def _has_arrived(self, submission: Submission, rest: Rest) -> bool:
         state, step = self._state, submission.step

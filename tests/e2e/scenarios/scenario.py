@@ -28,8 +28,8 @@ class Scenario:
         self.deploy = self.deploy._replace(width=traits.deploy_spec.get("completions", 1), locks_schema=False)
         if self["behind"] != "nothing":
             self.deploy = self.deploy._replace(arrives_at=f"barrier/deployed/{RUN}", arrives_on=self["arrive-on"])
-            latch = "gate/deployed" if self["behind"] == "gate" else self.deploy.arrives_at
-            self.test = self.test._replace(waits_for=latch)
+            awaited = {"barrier": self.deploy.arrives_at, "gate": "gate/deployed", "wait-for": f"job/deploy-{RUN}"}
+            self.test = self.test._replace(waits_for=awaited[self["behind"]])
         # A gate's condition on a Job knows neither tasks nor `arrive-on`.
         self.has_gate_on_barrier = self["behind"] == "gate" and (
             self["work"] == "tool" or self["arrive-on"] != "success"

@@ -20,3 +20,7 @@ class Step(NamedTuple):
     arrives_on: str
     ends_with: str
     """The barrier that opens when its run is done. Objects are named as koncli does: `barrier/tested/v2`."""
+
+    @property
+    def awaits_job(self) -> bool:
+        return self.waits_for.startswith("job/")

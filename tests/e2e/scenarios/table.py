@@ -114,7 +114,12 @@ TABLE: Final = {
     "keyed": {"no": Value(), "yes": Value(lock_spec={"keyed": True})},
     "shared": {"no": Value(weight=2), "yes": Value()},
     "several": {"no": Value(weight=2), "yes": Value()},  # all steps but `deploy` also lock mutex/schema
-    "behind": {"barrier": Value(), "gate": Value(), "nothing": Value()},  # how `test` waits for `deploy`
+    "behind": {  # how `test` waits for `deploy`
+        "barrier": Value(),
+        "gate": Value(),
+        "wait-for": Value(needs=_JOBS | {"last-try": ["unsaid"]}),
+        "nothing": Value(),
+    },
     "on-failure": {"Wait": Value(), "Fail": Value(barrier_spec={"onFailure": "Fail"})},
     # ---- annotations
     "wait-mode": {"init": Value(), "schedule": Value(annotations={"wait-mode": "schedule", "schedule-timeout": "15s"})},
