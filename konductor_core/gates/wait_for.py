@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Check, Condition
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Outlook", "Unmet", "is_remembered", "unmet_conditions"]
+__all__ = ["Outlook", "Unmet", "has_changed", "is_remembered", "unmet_conditions"]
 
 Outlook = Literal["pending", "absent", "failed"]
 
@@ -38,6 +38,11 @@ class Unmet(NamedTuple):
     def describe(self, namespace: str) -> str:
         """Return the object and its state, for a pod in this namespace: `job/migrate: Running, 0/1 completions`."""
         return f"{self.check.ref.relative_to(namespace)}: {self.check.message}"
+
+
+def has_changed(before: Iterable[Unmet], after: Iterable[Unmet]) -> bool:
+    """Tell if a wait is worth another report. One more completion of a large Job is not."""
+    return [(unmet.check.ref, unmet.word) for unmet in before] != [(unmet.check.ref, unmet.word) for unmet in after]
 
 
 def is_remembered(condition: Condition) -> bool:

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.wait_for import unmet_conditions
-from konductor_core.storage.keys import ObjectKeys
-from konductor_core.values.identity import Kind
+from konductor_core.gates.wait_for import has_changed, unmet_conditions
+from konductor_core.values.identity import ObjectRef
+from konductor_core.work.condition_keys import with_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -22,7 +20,6 @@ if TYPE_CHECKING:
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
     from konductor_core.gates.wait_for import Unmet
-    from konductor_core.models import Condition
 
 _UNJUDGED: Final = "leave this condition out of local runs"
 
@@ -48,7 +45,7 @@ class PodConditions:
             if not pod.unmet:
                 pod.conditions_met.set()
                 continue
-            if _states(before) != _states(pod.unmet):
+            if has_changed(before, pod.unmet):
                 self._say(f"pod {pod.label} waits for {pod.awaited}")
             namespace = pod.identity.namespace
             if pod not in self._since_ms:
@@ -60,26 +57,7 @@ class PodConditions:
 
     async def _unmet(self, pod: Pod, facts: RunFacts) -> list[Unmet]:
         namespace, wanted = pod.identity.namespace, pod.spec.coordination
-        conditions = [await self._in_run(condition, pod) for condition in wanted.conditions]
-        targets = [reference_of(condition, namespace) for condition in conditions]
-        known = await facts.of(targets, _UNJUDGED)
-        for target in targets:
-            if target.kind == Kind.GATE and target.key and target.namespace == namespace and target not in known:
-                # Only a waiter creates a gate's key, and only keys that exist are evaluated.
-                keys = ObjectKeys(namespace, Kind.GATE, target.name, target.key)
-                await self._k.driver.run(upkeep.count_waiter(keys, pod.name, pod.identity.uid))
-                await self._k.driver.run(upkeep.drop_waiter(keys, pod.identity.uid))
+        key = ObjectRef("Pod", namespace, pod.name)
+        conditions = await self._k.driver.run(with_keys(wanted.conditions, key, pod.identity.uid, wanted.run))
+        known = await facts.of([reference_of(condition, namespace) for condition in conditions], _UNJUDGED)
         return unmet_conditions(conditions, namespace, wanted.run, known)
-
-    async def _in_run(self, condition: Condition, pod: Pod) -> Condition:
-        """Return the condition with the pod's run as its key, if it names a keyed object that opens."""
-        if condition.type not in set(Kind):
-            return condition
-        named = reference_of(condition, pod.identity.namespace)
-        target = await self._k.driver.run(resolve(named, pod.spec.coordination.run))
-        return replace(condition, key=target.key or None)
-
-
-def _states(unmet: list[Unmet]) -> list[tuple[str, str]]:
-    """Return what is worth a line when it changes. The completions of a large Job are not."""
-    return [(condition.check.ref.id, condition.word) for condition in unmet]

@@ -9,15 +9,13 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.wait_for.records import Memory, recall, remember
 from konductor_core.controller.pods.wait_for.reports import WaitReports
-from konductor_core.flows.maintenance import upkeep
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.gates.wait_for import unmet_conditions
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.pods.annotations import Annotation
-from konductor_core.values.identity import Kind
+from konductor_core.work.condition_keys import with_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,14 +25,12 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.events import Notices
     from konductor_core.gates.wait_for import Unmet
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
     from konductor_core.work.pods import Pod
     from konductor_core.work.revisions import Revision
 
 __all__ = ["PodConditions"]
 
-_OURS: Final = frozenset(Kind)
 _NEEDED_AGAIN: Final = "an earlier revision has passed it, but this revision needs it again"
 _RUN_AGAIN: Final = f"run the Job again; only a restart, or a revision with the same {Annotation.RUN}, does without it"
 
@@ -117,29 +113,12 @@ class PodConditions:
     async def _evaluate(self, pod: Pod, memory: Memory, *, fresh: bool) -> list[Unmet]:
         namespace = pod.key.namespace
         needed = [condition for condition in pod.wanted.conditions if condition not in memory.passed]
-        conditions = [await self._in_run(condition, pod) for condition in needed]
+        conditions = await self._store.run(with_keys(needed, pod.key, pod.uid, pod.wanted.run))
         targets = dict.fromkeys(reference_of(condition, namespace) for condition in conditions)
         facts = await self._facts.read(targets, namespace, fresh=fresh)
-        for target in targets:
-            if target.kind == Kind.GATE and target.key and target.namespace == namespace and target not in facts:
-                await self._create_key(target, pod)
         again = {reference_of(condition, namespace) for condition in memory.passed_by_others} - facts.keys()
         unmet = unmet_conditions(conditions, namespace, pod.wanted.run, facts)
         return [_needed_again(condition) if condition.check.ref in again else condition for condition in unmet]
-
-    async def _in_run(self, condition: Condition, pod: Pod) -> Condition:
-        """Return the condition with the pod's run as its key, if it names a keyed object that opens."""
-        if condition.type not in _OURS:
-            return condition
-        target = await self._store.resolve(reference_of(condition, pod.key.namespace), pod.wanted.run)
-        return replace(condition, key=target.key or None)
-
-    async def _create_key(self, gate: ObjectRef, pod: Pod) -> None:
-        """Wait for a gate's key once. Only a waiter creates the key, and the gate evaluates only keys that exist."""
-        if await self._store.glance(gate.parent) is None:
-            return
-        await self._store.run(upkeep.count_waiter(keys_of(gate), pod.key.name, pod.uid))
-        await self._store.run(upkeep.drop_waiter(keys_of(gate), pod.uid))
 
     async def _recall(self, pod: Pod) -> Memory:
         try:

@@ -9,6 +9,7 @@ from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
+from konductor_core.gates.wait_for import has_changed
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -46,7 +47,7 @@ class WaitReports:
         self._pods[namespace][name] = GatedPod(name, pod.created_ms, tuple(unmet))
         if before != self._pods[namespace][name]:
             self._queue.add(namespace)
-        if before and _states(before.unmet) == _states(unmet):
+        if before and not has_changed(before.unmet, unmet):
             return
         self._events[pod.key] += 1
         message = _message(unmet, namespace)
@@ -68,11 +69,6 @@ class WaitReports:
         del self._pods[namespace]
         self._queue.forget(namespace)
         return None
-
-
-def _states(unmet: Sequence[Unmet]) -> list[tuple[ObjectRef, str]]:
-    """Return what is worth an Event when it changes. The completions of a large Job are not."""
-    return [(condition.check.ref, condition.word) for condition in unmet]
 
 
 def _message(unmet: Sequence[Unmet], namespace: str) -> str:
