@@ -28,7 +28,6 @@ _NOT_SEARCHED: Final = frozenset(
         "events",
         "events.events.k8s.io",
         "pods.metrics.k8s.io",
-        "waitrecords.konductor.io",  # what the old Job has passed: the new Job must wait again
         "workloads.kueue.x-k8s.io",  # admits one attempt: the new Job needs a Workload of its own
     }
 )

@@ -1,10 +1,7 @@
 """`koncli rerun` of Jobs with `wait-for`."""
 
-from unittest.mock import Mock
-
 import pytest
 
-from koncli.rerun.api import KubernetesApi
 from konductor_core.errors import Denied
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from tests.cli.rerun.cluster import LATER
@@ -103,10 +100,3 @@ def test_from_start_refuses_a_job_that_may_have_passed_whatever_else_it_waits_fo
     cluster.add_pod("test", pod)
     with pytest.raises(Denied, match="job/test has not ended"):
         cluster.rerun("job/deploy", from_start=True)
-
-
-def test_the_record_of_what_a_job_has_passed_is_not_among_its_dependents():
-    api = KubernetesApi("", "etl", {})
-    api._partial = Mock(side_effect=[("configmaps\nwaitrecords.konductor.io\n", True), ("", True)])
-    api.owned_objects()
-    assert "configmaps" in api._partial.call_args.args
