@@ -60,3 +60,7 @@ async def test_every_other_kind_is_healthy_once_its_spec_is_in_force(kind: Kind,
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(kind, "x", SPECS.get(kind, {}))
         await eventually(lambda: health(stage.api.found(kind, "x")) == "Healthy", "it is healthy")
+
+
+def test_a_wait_record_is_healthy_without_a_status() -> None:
+    assert health({"kind": "WaitRecord", "metadata": {}}) == "Healthy"
