@@ -1,4 +1,5 @@
--- Creates or updates a gate. New conditions are evaluated again, unless the gate already has a verdict.
+-- Creates or updates a gate. New conditions discard its verdict, but not those of its keys.
+-- The field `respells` has the text of stored conditions that mean the same as the new ones.
 -- KEY: object
 -- ARGV: owner labels (field value)*
 -- REPLY: code next_change_ms epoch owner

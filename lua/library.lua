@@ -120,5 +120,6 @@
 --@include gate_read
 --@include gate_reset
 --@include gate_import
+--@include gate_inherit
 
 --@include keys_read

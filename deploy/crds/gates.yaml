@@ -188,7 +188,7 @@ spec:
                       in [''Ready'', ''Available'']'
                     message: 'the value of a Semaphore goes with the state Ready: it is the least of its free permits'
               timeout:
-                description: The gate fails if it is not open this long after it was created or reset.
+                description: The gate fails if it is not open this long after it was created, reset or given other conditions.
                 type: string
                 pattern: ^(0|([0-9]+(\.[0-9]+)?(h|m|s|ms|us|µs|ns))+)$
                 maxLength: 32
@@ -286,7 +286,7 @@ spec:
                       format: int64
                       description: Its generation.
               timeout: &id007
-                description: The gate fails if it is not open this long after it was created or reset.
+                description: The gate fails if it is not open this long after it was created, reset or given other conditions.
                 type: string
               keyed: &id008
                 description: Give each key a state of its own, such as each night or each customer.
@@ -324,10 +324,17 @@ spec:
                 description: The time at which it failed.
                 type: string
                 format: date-time
-              reason: &id016
+              revisedAt: &id016
+                description: The time at which its conditions or its cluster last changed.
+                type: string
+                format: date-time
+              isOutdated: &id017
+                description: True for a key that was decided under earlier conditions, which its checks show.
+                type: boolean
+              reason: &id018
                 description: The unmet conditions, or the reason of the failure.
                 type: string
-              checks: &id017
+              checks: &id019
                 description: The state of each condition.
                 type: array
                 items:
@@ -361,13 +368,13 @@ spec:
                     remedy:
                       description: What to do if the object's kind cannot be read.
                       type: string
-              isSuperseded: &id018
+              isSuperseded: &id020
                 description: True if it has failed or cannot open, only because of superseded work.
                 type: boolean
-              supersededChecks: &id019
+              supersededChecks: &id021
                 description: The indexes of the checks that superseded work leaves unmet, separated by spaces.
                 type: string
-              waiters: &id020
+              waiters: &id022
                 description: The waiters.
                 type: array
                 items:
@@ -389,15 +396,21 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id021
+              counters: &id023
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              progress: &id022
+              progress: &id024
                 type: string
                 description: Conditions met of all conditions, such as 2/3.
+              conditionsHash: &id025
+                type: string
+                description: A hash of the conditions in force. No verdict is restored for others.
+              installation: &id026
+                type: string
+                description: The ID of the cluster. No verdict is restored in another.
               keys:
                 type: array
                 description: 'Keys of a keyed object, the newest first: the busiest and those used last.'
@@ -484,13 +497,17 @@ spec:
                     deadline: *id013
                     openedAt: *id014
                     failedAt: *id015
-                    reason: *id016
-                    checks: *id017
-                    isSuperseded: *id018
-                    supersededChecks: *id019
-                    waiters: *id020
-                    counters: *id021
-                    progress: *id022
+                    revisedAt: *id016
+                    isOutdated: *id017
+                    reason: *id018
+                    checks: *id019
+                    isSuperseded: *id020
+                    supersededChecks: *id021
+                    waiters: *id022
+                    counters: *id023
+                    progress: *id024
+                    conditionsHash: *id025
+                    installation: *id026
               keysTotal:
                 type: integer
                 format: int64

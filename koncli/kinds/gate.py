@@ -54,7 +54,7 @@ def _condition(value: str, _what: str) -> Any:  # noqa: ANN401 - a Condition, wh
         "VALUE is a minimum. Write NAMESPACE/TYPE/NAME for an object of another namespace."
     ),
 )
-@timeout_option("Fail if it is not open this long after its creation or reset.")
+@timeout_option("Fail if it is not open this long after its creation, a reset or a change of its conditions.")
 @keying_options
 @label_option
 @click.pass_obj

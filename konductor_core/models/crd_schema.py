@@ -337,7 +337,11 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
         "writer": _shown("string", "The writer; absent if there is none."),
         "readers": _shown("integer", "The number of readers."),
     },
-    Kind.GATE: {"progress": _shown("string", "Conditions met of all conditions, such as 2/3.")},
+    Kind.GATE: {
+        "progress": _shown("string", "Conditions met of all conditions, such as 2/3."),
+        "conditionsHash": _shown("string", "A hash of the conditions in force. No verdict is restored for others."),
+        "installation": _shown("string", "The ID of the cluster. No verdict is restored in another."),
+    },
     Kind.ONCE: {
         "phase": _phase(OncePhase, "Done once completed, Running while a runner has the lease, else Pending."),
         "executor": _shown("string", "The present runner, or the one that completed it; absent without one."),

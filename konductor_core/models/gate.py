@@ -393,7 +393,10 @@ class GateSpec(Spec):
     )
     timeout_ms: int | None = field(
         default=None,
-        metadata=duration("The gate fails if it is not open this long after it was created or reset.", minimum_ms=1)
+        metadata=duration(
+            "The gate fails if it is not open this long after it was created, reset or given other conditions.",
+            minimum_ms=1,
+        )
         | stored(unset="0"),
     )
 
@@ -401,6 +404,17 @@ class GateSpec(Spec):
     def total(self) -> int:
         """The number of conditions."""
         return len(self.conditions)
+
+    def conditions_hash(self, namespace: str) -> str:
+        """Return a hash of what the conditions mean in a namespace, whatever their order and spelling."""
+        from hashlib import sha256  # slow to import
+
+        meanings = []  # statuses store the hash: with another formula, a restore would discard their verdicts
+        for condition in self.conditions:
+            kind = ApiKind.parse(condition.type)
+            target = (kind.name.lower(), kind.group, condition.namespace or namespace, condition.name, condition.key)
+            meanings.append(json.dumps([*target, condition.wanted.lower(), condition.value]))
+        return sha256("".join(sorted(meanings)).encode()).hexdigest()[:16]
 
 
 @dataclass(frozen=True, slots=True)
@@ -441,7 +455,7 @@ class GateStatus(Status):
         metadata=choice("The phase of the gate.", "Waiting", "Open", "Closed", "Failed") | restored()
     )
     met: int = field(metadata=count("The number of conditions met at the last evaluation.") | restored())
-    total: int = field(metadata=count("The number of conditions."))
+    total: int = field(metadata=count("The number of conditions.") | restored())
     spec: GateSpec = field(metadata=nested_spec())
     verdict: GateVerdict = field(
         metadata=choice("The result of the conditions, regardless of a manual override.", "Waiting", "Open", "Failed")
@@ -458,6 +472,15 @@ class GateStatus(Status):
     )
     failed_ms: int | None = field(
         default=None, metadata=moment("The time at which it failed.", name="failedAt") | restored()
+    )
+    revised_ms: int | None = field(
+        default=None,
+        metadata=moment("The time at which its conditions or its cluster last changed.", name="revisedAt") | restored(),
+    )
+    is_outdated: bool = field(
+        default=False,
+        metadata=flag("True for a key that was decided under earlier conditions, which its checks show.", sparse=True)
+        | restored("outdated"),
     )
     reason: str | None = field(
         default=None, metadata=text("The unmet conditions, or the reason of the failure.", sparse=True) | restored()

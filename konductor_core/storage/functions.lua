@@ -1,5 +1,5 @@
-#!lua name=konductor_57550ca150
-local LIBRARY = 'konductor_57550ca150'
+#!lua name=konductor_3fb8d302a3
+local LIBRARY = 'konductor_3fb8d302a3'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -179,14 +179,14 @@ permit_state = {'created', 'done', 'epoch', 'executor', 'result'},
 waitgroup_spec = {'keyttl', 'onfailure'},
 waitgroup_state = {'added', 'anonymous', 'created', 'cycle', 'done', 'epoch', 'failed', 'reason', 'reopened', 'superseded'},
 gate_spec = {'conditions', 'keyttl', 'timeout', 'total'},
-gate_state = {'checks', 'created', 'epoch', 'failed', 'met', 'opened', 'override', 'phase', 'reason', 'superseded', 'supersededchecks', 'verdict'},
+gate_state = {'checks', 'created', 'epoch', 'failed', 'met', 'opened', 'outdated', 'override', 'phase', 'reason', 'revised', 'superseded', 'supersededchecks', 'total', 'verdict'},
 }
 local IS_NUMBER = {['added'] = true, ['anonymous'] = true, ['at'] = true, ['bypass'] = true, ['cap'] = true,
   ['created'] = true, ['cycle'] = true, ['deadline'] = true, ['done'] = true, ['ended'] = true, ['expected'] =
   true, ['failed'] = true, ['granted'] = true, ['keyttl'] = true, ['maxhold'] = true, ['met'] = true,
-  ['opened'] = true, ['overdue'] = true, ['permits'] = true, ['quorum'] = true, ['reopened'] = true, ['room']
-  = true, ['since'] = true, ['time'] = true, ['timeout'] = true, ['token'] = true, ['ttl'] = true, ['window']
-  = true}
+  ['opened'] = true, ['overdue'] = true, ['permits'] = true, ['quorum'] = true, ['reopened'] = true,
+  ['revised'] = true, ['room'] = true, ['since'] = true, ['time'] = true, ['timeout'] = true, ['token'] =
+  true, ['total'] = true, ['ttl'] = true, ['window'] = true}
 local MOST_ROWS = 1500
 local records = {}
 function records.read(first, numbers)
@@ -972,9 +972,10 @@ end
 local function may_delete(current, owner)
   return current == owner or current == INHERITED and owner == 'cli'
 end
-lib[55] = is_foreign
-lib[56] = is_successor
-lib[57] = may_delete
+lib[55] = INHERITED
+lib[56] = is_foreign
+lib[57] = is_successor
+lib[58] = may_delete
 end
 do
 local broadcast = lib[30]
@@ -1001,8 +1002,8 @@ local function restore(object, lost, revive, conclude)
   end
   return is_lost and 'restored' or 'unchanged'
 end
-lib[58] = read_lost
-lib[59] = restore
+lib[59] = read_lost
+lib[60] = restore
 end
 do
 operation('dirty_clean', FREES, function()
@@ -1063,7 +1064,7 @@ function plain.is_plain(features, handled)
   end
   return true
 end
-lib[60] = plain
+lib[61] = plain
 end
 do
 local guest_of, guests_key = lib[8], lib[9]
@@ -1093,9 +1094,9 @@ local function is_uninvited(holder)
   STEPS = STEPS - math.floor(#INVITED / CHARACTERS_PER_STEP)
   return not string.find(INVITED, ' ' .. guest .. ' ', 1, true)
 end
-lib[61] = copy_pod
-lib[62] = is_uninvited
-lib[63] = pod_fields
+lib[62] = copy_pod
+lib[63] = is_uninvited
+lib[64] = pod_fields
 end
 do
 local POD_NOTE_TTL = '86400000' -- flows/maintenance/pod_notes.py has the same
@@ -1104,7 +1105,7 @@ local function note_pod(prefix, uid, installation)
     try('SET', prefix .. 'pod:' .. uid, installation, 'PX', POD_NOTE_TTL)
   end
 end
-lib[64] = note_pod
+lib[65] = note_pod
 end
 do
 local set = lib[37]
@@ -1219,7 +1220,7 @@ function shares.forget(object)
   shares.load(object, false, text(object.token))
   object.queued = nil
 end
-lib[65] = shares
+lib[66] = shares
 end
 do
 local MEMBER = 'member ' -- the beginning of such a field
@@ -1261,16 +1262,16 @@ local function is_crowded(key, name, remove_if_ended)
   end
   return count >= MEMBERS_LIMIT
 end
-lib[66] = MEMBER
-lib[67] = MEMBERS_LIMIT
-lib[68] = client_of
-lib[69] = is_crowded
-lib[70] = member_name
-lib[71] = read_members
-lib[72] = read_whole
+lib[67] = MEMBER
+lib[68] = MEMBERS_LIMIT
+lib[69] = client_of
+lib[70] = is_crowded
+lib[71] = member_name
+lib[72] = read_members
+lib[73] = read_whole
 end
 do
-local read_whole = lib[72]
+local read_whole = lib[73]
 local lease_key, pulse_key, spare_key = lib[15], lib[19], lib[22]
 local LONGEST_SILENCE = 5000 -- ms without a pulse after which Redis counts as out of reach
 local GRACE_PERIOD = 30000
@@ -1323,15 +1324,15 @@ local function prolong_for_grace(object, holder, expiry)
   object.ends, object.changed = false, true
   return true
 end
-lib[73] = LONGEST_OUTAGE
-lib[74] = keep_spare
-lib[75] = prolong_for_grace
-lib[76] = prolong_spare
-lib[77] = read_pulse
-lib[78] = write_pulse
+lib[74] = LONGEST_OUTAGE
+lib[75] = keep_spare
+lib[76] = prolong_for_grace
+lib[77] = prolong_spare
+lib[78] = read_pulse
+lib[79] = write_pulse
 end
 do
-local read_pulse, write_pulse = lib[77], lib[78]
+local read_pulse, write_pulse = lib[78], lib[79]
 operation('pulse_note', FREES, function()
   local moving_ms = whole(1, 'moving_ms', 0)
   local grace, moving = read_pulse()
@@ -1381,11 +1382,11 @@ function pauses.both(object)
   local inherited = object.inherited and pauses.parse(object.inherited.paused)
   return object.own_pause and object.paused or '', inherited and inherited.stored or ''
 end
-lib[79] = pauses
+lib[80] = pauses
 end
 do
 local record = lib[35]
-local pauses = lib[79]
+local pauses = lib[80]
 local slot_pauses = {}
 function slot_pauses.load(object, most)
   local state = object.slots
@@ -1452,12 +1453,12 @@ function slot_pauses.save(object)
   end
   return usable
 end
-lib[80] = slot_pauses
+lib[81] = slot_pauses
 end
 do
 local set = lib[37]
 local hold_key, lease_key = lib[10], lib[15]
-local slot_pauses = lib[80]
+local slot_pauses = lib[81]
 local SLOTS_LIMIT = 256
 local slots = {}
 local function names_in(list)
@@ -1550,14 +1551,14 @@ function slots.save(object)
     set(object, 'idle', state.order)
   end
 end
-lib[81] = slots
+lib[82] = slots
 end
 do
 local set = lib[37]
 local keys = lib[48]
-local pauses = lib[79]
-local plain = lib[60]
-local slots = lib[81]
+local pauses = lib[80]
+local plain = lib[61]
+local slots = lib[82]
 local limits = {}
 local read_hash = plain.reader{'keyed', 'permits'}
 local function read_parent(object)
@@ -1627,19 +1628,19 @@ function limits.save(object)
     narrow(object)
   end
 end
-lib[82] = limits
+lib[83] = limits
 end
 do
-local prolong_for_grace = lib[75]
+local prolong_for_grace = lib[76]
 local check_types, record, save, set = lib[31], lib[35], lib[36], lib[37]
 local key_lists = lib[44]
 local MENTIONS, keys = lib[46], lib[48]
-local limits = lib[82]
+local limits = lib[83]
 local acquire_keys, id_of, lease_key, meta_of, spare_key = lib[4], lib[12], lib[15], lib[16], lib[22]
-local plain = lib[60]
+local plain = lib[61]
 local forget, remember = lib[39], lib[43]
-local shares = lib[65]
-local slots = lib[81]
+local shares = lib[66]
+local slots = lib[82]
 local EXPIRY_BATCHES = 200
 local LONGEST_CALM = 3600000
 local OBJECTS_LIMIT = 100
@@ -1867,32 +1868,32 @@ end
 local function object_named(id, use)
   return OBJECTS[id] or open(id, meta_of(id), use or MENTIONS)
 end
-lib[83] = STARTED
-lib[84] = check_count
-lib[85] = conclude
-lib[86] = drop_lease
-lib[87] = end_lease
-lib[88] = entry_of
-lib[89] = expect_end
-lib[90] = fits
-lib[91] = head_of
-lib[92] = in_use
-lib[93] = is_too_large
-lib[94] = lifecycle
-lib[95] = next_expiry
-lib[96] = object_for
-lib[97] = object_named
-lib[98] = object_of_key
-lib[99] = return_lease
-lib[100] = terms_of
+lib[84] = STARTED
+lib[85] = check_count
+lib[86] = conclude
+lib[87] = drop_lease
+lib[88] = end_lease
+lib[89] = entry_of
+lib[90] = expect_end
+lib[91] = fits
+lib[92] = head_of
+lib[93] = in_use
+lib[94] = is_too_large
+lib[95] = lifecycle
+lib[96] = next_expiry
+lib[97] = object_for
+lib[98] = object_named
+lib[99] = object_of_key
+lib[100] = return_lease
+lib[101] = terms_of
 end
 do
-local pod_fields = lib[63]
+local pod_fields = lib[64]
 local record, set = lib[35], lib[37]
 local guest_of, lease_key = lib[8], lib[15]
-local entry_of, expect_end = lib[88], lib[89]
-local shares = lib[65]
-local slots = lib[81]
+local entry_of, expect_end = lib[89], lib[90]
+local shares = lib[66]
+local slots = lib[82]
 local function moment_after(ttl)
   return ttl == 0 and math.huge or NOW + ttl
 end
@@ -2016,18 +2017,18 @@ local function grant(object, request, permits, moment, claimed)
   add_lease(object, entry_of(object, request), moment)
   return describe_lease(object, request, permits, moment, claimed)
 end
-lib[101] = add_lease
-lib[102] = describe_lease
-lib[103] = grant
-lib[104] = moment_after
-lib[105] = moment_for
-lib[106] = set_expiry
-lib[107] = set_permits
-lib[108] = ttl_for
+lib[102] = add_lease
+lib[103] = describe_lease
+lib[104] = grant
+lib[105] = moment_after
+lib[106] = moment_for
+lib[107] = set_expiry
+lib[108] = set_permits
+lib[109] = ttl_for
 end
 do
-local LONGEST_OUTAGE = lib[73]
-local client_of = lib[68]
+local LONGEST_OUTAGE = lib[74]
+local client_of = lib[69]
 local acquire_keys = lib[4]
 local acquires = {}
 local function entry(member, moment)
@@ -2096,16 +2097,16 @@ function acquires.keep(lease)
     end
   end
 end
-lib[109] = acquires
+lib[110] = acquires
 end
 do
-local acquires = lib[109]
-local keep_spare, prolong_spare, read_pulse = lib[74], lib[76], lib[77]
-local moment_after, set_expiry = lib[104], lib[106]
-local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[66], lib[67], lib[68],
-  lib[69], lib[70], lib[71]
+local acquires = lib[110]
+local keep_spare, prolong_spare, read_pulse = lib[75], lib[77], lib[78]
+local moment_after, set_expiry = lib[105], lib[107]
+local MEMBER, MEMBERS_LIMIT, client_of, is_crowded, member_name, read_members = lib[67], lib[68], lib[69],
+  lib[70], lib[71], lib[72]
 local lease_key, spare_key = lib[15], lib[22]
-local return_lease = lib[99]
+local return_lease = lib[100]
 local recall, remember = lib[42], lib[43]
 local FEW_FIELDS = 50 -- a hash up to this size is read whole whenever a member leaves
 local SLACK = 1000 -- ms by which a lease with a larger hash may outlast its last member
@@ -2384,11 +2385,11 @@ function membership.list(lease)
   end
   return names
 end
-lib[110] = membership
+lib[111] = membership
 end
 do
-local MEMBERS_LIMIT = lib[67]
-local membership = lib[110]
+local MEMBERS_LIMIT = lib[68]
+local membership = lib[111]
 local STEPS_LISTED = 100
 local LEFT_LISTED = 20
 local LINES_PER_STEP = 20
@@ -2492,17 +2493,17 @@ function hold_pods.add_step(hold, job, step)
     hold.steps = (hold.steps and hold.steps .. '\n' or '') .. job .. ' ' .. step
   end
 end
-lib[111] = hold_pods
+lib[112] = hold_pods
 end
 do
-local hold_pods = lib[111]
+local hold_pods = lib[112]
 local HISTORY_LENGTH = lib[27]
 local legacy = lib[3]
-local membership = lib[110]
+local membership = lib[111]
 local hold_key, holds_key, meta_of, split_id = lib[10], lib[11], lib[16], lib[24]
-local lifecycle, object_named = lib[94], lib[97]
+local lifecycle, object_named = lib[95], lib[98]
 local FIELDS, records = lib[1], lib[2]
-local slots = lib[81]
+local slots = lib[82]
 local WEEK = 604800000
 local KEPT, SHOWN = 1000, 50 -- records of an object with all its keys
 local COMPLETE = {Opened = true, JobEnded = true, Unknown = true} -- outcomes that leave no run to continue
@@ -2700,15 +2701,15 @@ function hold_records.restore(row)
     hold_records.tend(row, row.state == 'superseded' and legacy.superseded_score() or tonumber(row.ended) or NOW)
   end
 end
-lib[112] = hold_records
+lib[113] = hold_records
 end
 do
-local hold_pods = lib[111]
-local hold_records = lib[112]
+local hold_pods = lib[112]
+local hold_records = lib[113]
 local record = lib[35]
 local legacy = lib[3]
-local member_name = lib[70]
-local membership = lib[110]
+local member_name = lib[71]
+local membership = lib[111]
 local holds_key = lib[11]
 local holds = {}
 function holds.let_go(hold, why)
@@ -2841,15 +2842,15 @@ function holds.of_pod(object, request)
   end
   return nil
 end
-lib[113] = holds
+lib[114] = holds
 end
 do
-local hold_records = lib[112]
-local holds = lib[113]
+local hold_records = lib[113]
+local holds = lib[114]
 local record, set = lib[35], lib[37]
-local membership = lib[110]
+local membership = lib[111]
 local lease_key = lib[15]
-local in_use, lifecycle = lib[92], lib[94]
+local in_use, lifecycle = lib[93], lib[95]
 local STOP_TIME = 60000 -- ms for which an overdue lease is still renewed
 local REVIEWED = 1000 -- further leases become overdue when they are renewed
 local max_hold = {}
@@ -2901,7 +2902,7 @@ function lifecycle.review_leases(object)
   object.oldest = oldest
   set(object, 'oldest', text(oldest))
 end
-lib[114] = max_hold
+lib[115] = max_hold
 end
 do
 local set = lib[37]
@@ -2932,14 +2933,14 @@ do
     return object.conflict == 'Replace' and newest.of(object).stops == token
   end
 end
-lib[115] = newest
+lib[116] = newest
 end
 do
-local copy_pod, is_uninvited = lib[61], lib[62]
+local copy_pod, is_uninvited = lib[62], lib[63]
 local record, wake = lib[35], lib[38]
-local read_members = lib[71]
+local read_members = lib[72]
 local guest_of, is_parked, lease_key, request_key, wake_key = lib[8], lib[14], lib[15], lib[20], lib[26]
-local entry_of, object_named = lib[88], lib[97]
+local entry_of, object_named = lib[89], lib[98]
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local LONGEST_ITEMS = 50000 -- characters
 local CHARACTERS_PER_STEP = 500
@@ -3095,25 +3096,25 @@ local function promote(object)
     end
   end
 end
-lib[116] = confirm
-lib[117] = followers_of
-lib[118] = forget_waiter
-lib[119] = gone_from
-lib[120] = invite_back
-lib[121] = is_too_old
-lib[122] = leave_queue
-lib[123] = order_of
-lib[124] = promote
-lib[125] = read_request
-lib[126] = request_of
-lib[127] = waiter_row
-lib[128] = wake_followers
+lib[117] = confirm
+lib[118] = followers_of
+lib[119] = forget_waiter
+lib[120] = gone_from
+lib[121] = invite_back
+lib[122] = is_too_old
+lib[123] = leave_queue
+lib[124] = order_of
+lib[125] = promote
+lib[126] = read_request
+lib[127] = request_of
+lib[128] = waiter_row
+lib[129] = wake_followers
 end
 do
 local namespace_of = lib[18]
-local head_of, terms_of = lib[91], lib[100]
-local request_of = lib[126]
-local shares = lib[65]
+local head_of, terms_of = lib[92], lib[101]
+local request_of = lib[127]
+local shares = lib[66]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
   return passed[namespace] and passed[namespace].blocker or shares.of(object, namespace) >= object.cap
@@ -3196,15 +3197,15 @@ local function has_contender(object, holder)
   local passed = {}
   return next_contender(object, 0, passed) or passed[namespace_of(holder)] or STEPS < 0
 end
-lib[129] = BACKFILL_SCAN
-lib[130] = has_contender
-lib[131] = next_contender
+lib[130] = BACKFILL_SCAN
+lib[131] = has_contender
+lib[132] = next_contender
 end
 do
 local record, set, wake = lib[35], lib[37], lib[38]
 local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
-local drop_lease, entry_of, head_of, object_named, terms_of = lib[86], lib[88], lib[91], lib[97], lib[100]
-local forget_waiter, gone_from, invite_back, read_request = lib[118], lib[119], lib[120], lib[125]
+local drop_lease, entry_of, head_of, object_named, terms_of = lib[87], lib[89], lib[92], lib[98], lib[101]
+local forget_waiter, gone_from, invite_back, read_request = lib[119], lib[120], lib[121], lib[126]
 local CHECK_AFTER = 10 -- ms from a grant until scripts check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard looks, in case that no script runs until then
 local CHECKED_AT_ONCE = 500
@@ -3300,22 +3301,22 @@ local function stand_guard(object, ms)
   try('HSET', object.meta, 'guarded', text(NOW + soon))
   return soon
 end
-lib[132] = call_guard
-lib[133] = check_grants
-lib[134] = note_offer
-lib[135] = stand_guard
-lib[136] = test_next
+lib[133] = call_guard
+lib[134] = check_grants
+lib[135] = note_offer
+lib[136] = stand_guard
+lib[137] = test_next
 end
 do
-local next_contender = lib[131]
+local next_contender = lib[132]
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of, lease_key, namespace_of, request_key = lib[8], lib[15], lib[18], lib[20]
-local newest = lib[115]
-local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[88], lib[89], lib[90], lib[93],
-  lib[97], lib[100]
-local is_too_old, leave_queue, order_of, promote = lib[121], lib[122], lib[123], lib[124]
-local shares = lib[65]
-local slot_pauses = lib[80]
+local newest = lib[116]
+local entry_of, expect_end, fits, is_too_large, object_named, terms_of = lib[89], lib[90], lib[91], lib[94],
+  lib[98], lib[101]
+local is_too_old, leave_queue, order_of, promote = lib[122], lib[123], lib[124], lib[125]
+local shares = lib[66]
+local slot_pauses = lib[81]
 local function narrowest_first(request)
   local items = {}
   for i, item in ipairs(request.items) do
@@ -3471,24 +3472,24 @@ local function settle(request, at)
   local places = places_for(request, at)
   return #places == 0, #places > 0 and STEPS >= 0 and move(request, places, places[#places].object)
 end
-lib[137] = enter_queue
-lib[138] = is_placed
-lib[139] = mark_waiter
-lib[140] = places_for
-lib[141] = settle
-lib[142] = stands_in
-lib[143] = sticking_point
+lib[138] = enter_queue
+lib[139] = is_placed
+lib[140] = mark_waiter
+lib[141] = places_for
+lib[142] = settle
+lib[143] = stands_in
+lib[144] = sticking_point
 end
 do
-local pod_fields = lib[63]
+local pod_fields = lib[64]
 local note_awaited, record, wake = lib[33], lib[35], lib[38]
 local key_lists = lib[44]
-local MEMBER, MEMBERS_LIMIT = lib[66], lib[67]
+local MEMBER, MEMBERS_LIMIT = lib[67], lib[68]
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib[14], lib[15], lib[20], lib[21], lib[26]
-local entry_of, object_named, terms_of = lib[88], lib[97], lib[100]
-local enter_queue, is_placed, places_for, stands_in = lib[137], lib[138], lib[140], lib[142]
+local entry_of, object_named, terms_of = lib[89], lib[98], lib[101]
+local enter_queue, is_placed, places_for, stands_in = lib[138], lib[139], lib[141], lib[143]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[117], lib[122], lib[125], lib[128]
+local followers_of, leave_queue, read_request, wake_followers = lib[118], lib[123], lib[126], lib[129]
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
@@ -3674,17 +3675,17 @@ local function join_queues(request, stored)
     key_lists.want(item.object, request.id)
   end
 end
-lib[144] = await_creation
-lib[145] = challenge
-lib[146] = drop_outdated
-lib[147] = follow
-lib[148] = join_queues
-lib[149] = keep_request
-lib[150] = leader_of
-lib[151] = leave_queues
-lib[152] = conflict_fields
-lib[153] = pass_place
-lib[154] = use_reservation
+lib[145] = await_creation
+lib[146] = challenge
+lib[147] = drop_outdated
+lib[148] = follow
+lib[149] = join_queues
+lib[150] = keep_request
+lib[151] = leader_of
+lib[152] = leave_queues
+lib[153] = conflict_fields
+lib[154] = pass_place
+lib[155] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -3731,14 +3732,14 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[155] = competitors
+lib[156] = competitors
 end
 do
-local competitors = lib[155]
-local leader_of = lib[150]
+local competitors = lib[156]
+local leader_of = lib[151]
 local legacy = lib[3]
-local newest = lib[115]
-local read_request = lib[125]
+local newest = lib[116]
+local read_request = lib[126]
 local memory_key, recall = lib[40], lib[42]
 local POD_MEMORY = 86400000
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
@@ -3823,19 +3824,19 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[156] = ages
+lib[157] = ages
 end
 do
-local ages = lib[156]
-local competitors = lib[155]
-local conflict_fields, leave_queues = lib[152], lib[151]
-local holds = lib[113]
+local ages = lib[157]
+local competitors = lib[156]
+local conflict_fields, leave_queues = lib[153], lib[152]
+local holds = lib[114]
 local record, wake = lib[35], lib[38]
 local legacy = lib[3]
-local membership = lib[110]
+local membership = lib[111]
 local request_key = lib[20]
-local newest = lib[115]
-local read_request, wake_followers = lib[125], lib[128]
+local newest = lib[116]
+local read_request, wake_followers = lib[126], lib[129]
 local memory_key, recall = lib[40], lib[42]
 local WEEK = 604800000
 local conflicts = {}
@@ -3980,13 +3981,13 @@ function conflicts.enter(request)
     call('PEXPIRE', entrants_key(object), WEEK)
   end
 end
-lib[157] = conflicts
+lib[158] = conflicts
 end
 do
 local record, set, wake = lib[35], lib[37], lib[38]
 local guest_of = lib[8]
-local entry_of, is_too_large, object_named = lib[88], lib[93], lib[97]
-local leave_queue, request_of = lib[122], lib[126]
+local entry_of, is_too_large, object_named = lib[89], lib[94], lib[98]
+local leave_queue, request_of = lib[123], lib[127]
 local BATCH = 500
 local function eject(object, holder)
   local request = request_of(object, holder)
@@ -4028,22 +4029,22 @@ local function eject_all(object)
       and members(object.queue, kept, BATCH) or {}
   until #holders == 0
 end
-lib[158] = eject_all
+lib[159] = eject_all
 end
 do
-local check_grants, note_offer = lib[133], lib[134]
-local conflicts = lib[157]
-local BACKFILL_SCAN, next_contender = lib[129], lib[131]
-local eject_all = lib[158]
+local check_grants, note_offer = lib[134], lib[135]
+local conflicts = lib[158]
+local BACKFILL_SCAN, next_contender = lib[130], lib[132]
+local eject_all = lib[159]
 local set, wake = lib[37], lib[38]
 local key_lists = lib[44]
-local grant, moment_after, ttl_for = lib[103], lib[104], lib[108]
+local grant, moment_after, ttl_for = lib[104], lib[105], lib[109]
 local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
-local entry_of, in_use, object_named, terms_of = lib[88], lib[92], lib[97], lib[100]
-local mark_waiter, settle = lib[139], lib[141]
-local plain = lib[60]
-local leave_queue, promote, read_request, wake_followers = lib[122], lib[124], lib[125], lib[128]
-local shares = lib[65]
+local entry_of, in_use, object_named, terms_of = lib[89], lib[93], lib[98], lib[101]
+local mark_waiter, settle = lib[140], lib[142]
+local plain = lib[61]
+local leave_queue, promote, read_request, wake_followers = lib[123], lib[125], lib[126], lib[129]
+local shares = lib[66]
 local MESSAGE_HANDLES = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
 }
@@ -4151,16 +4152,16 @@ local function serve()
     end
   until not progress or #OBJECTS == 1
 end
-lib[159] = serve
+lib[160] = serve
 end
 do
-local call_guard, test_next = lib[132], lib[136]
+local call_guard, test_next = lib[133], lib[137]
 local announce, set, wake = lib[28], lib[37], lib[38]
-local max_hold = lib[114]
+local max_hold = lib[115]
 local request_key = lib[20]
-local conclude, head_of, in_use, next_expiry, terms_of = lib[85], lib[91], lib[92], lib[95], lib[100]
-local slot_pauses = lib[80]
-local serve = lib[159]
+local conclude, head_of, in_use, next_expiry, terms_of = lib[86], lib[92], lib[93], lib[96], lib[101]
+local slot_pauses = lib[81]
+local serve = lib[160]
 local WATCHERS = 6
 local function next_moment(object)
   if STEPS < 0 then
@@ -4254,26 +4255,26 @@ local function finish()
     end
   end
 end
-lib[160] = WATCHERS
-lib[161] = finish
-lib[162] = look_again
-lib[163] = next_moment
-lib[164] = note_look
+lib[161] = WATCHERS
+lib[162] = finish
+lib[163] = look_again
+lib[164] = next_moment
+lib[165] = note_look
 end
 do
-local competitors = lib[155]
+local competitors = lib[156]
 local record, save, wake = lib[35], lib[36], lib[38]
 local key_lists = lib[44]
 local keys = lib[48]
 local acquire_keys, index_key, lease_key = lib[4], lib[13], lib[15]
-local pauses = lib[79]
-local drop_lease, entry_of, lifecycle = lib[86], lib[88], lib[94]
-local plain = lib[60]
+local pauses = lib[80]
+local drop_lease, entry_of, lifecycle = lib[87], lib[89], lib[95]
+local plain = lib[61]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue, order_of, read_request = lib[122], lib[123], lib[125]
+local leave_queue, order_of, read_request = lib[123], lib[124], lib[126]
 local next_epoch, recall, remember = lib[41], lib[42], lib[43]
-local shares = lib[65]
-local slots = lib[81]
+local shares = lib[66]
+local slots = lib[82]
 do
   local BATCH = 500
   local PASSED_ON = {'shared', 'latest', 'paused', 'slotpauses', 'reach'} -- fields that a successor takes over
@@ -4448,9 +4449,9 @@ end
 end
 do
 local HISTORY_LENGTH, announce_at = lib[27], lib[29]
-local member_name = lib[70]
-local plain = lib[60]
-local note_pod = lib[64]
+local member_name = lib[71]
+local plain = lib[61]
+local note_pod = lib[65]
 local PLAIN_KEY = '^(konductor:{[^}]+}:)(%a+):([^/]+)$'
 local MEMORY = MEMORY_TTL .. ''
 local read_for_acquire = plain.reader{'calm', 'permits', 'ttl', 'token', 'extra', 'grants'}
@@ -4553,20 +4554,20 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, text(NOW))
   return {'released', -1}
 end
-lib[165] = acquire_shortcut
-lib[166] = release_shortcut
+lib[166] = acquire_shortcut
+lib[167] = release_shortcut
 end
 do
-local finish = lib[161]
+local finish = lib[162]
 local announce, record = lib[28], lib[35]
 local USES = lib[47]
-local client_of = lib[68]
-local membership = lib[110]
+local client_of = lib[69]
+local membership = lib[111]
 local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
-local conclude, object_for, return_lease = lib[85], lib[96], lib[99]
-local forget_waiter = lib[118]
+local conclude, object_for, return_lease = lib[86], lib[97], lib[100]
+local forget_waiter = lib[119]
 local recall, remember = lib[42], lib[43]
-local release_shortcut = lib[166]
+local release_shortcut = lib[167]
 local function free(object, request, holder, token, event, detail, member)
   local lease = membership.read(object, holder) or {token = ''}
   if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
@@ -4632,18 +4633,18 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[161]
-local keep_spare = lib[74]
-local hold_pods = lib[111]
-local hold_records = lib[112]
+local finish = lib[162]
+local keep_spare = lib[75]
+local hold_pods = lib[112]
+local hold_records = lib[113]
 local announce = lib[28]
 local USES = lib[47]
-local moment_after, set_expiry = lib[104], lib[106]
-local max_hold = lib[114]
-local client_of = lib[68]
-local membership = lib[110]
-local STARTED, conclude, object_for = lib[83], lib[85], lib[96]
-local confirm = lib[116]
+local moment_after, set_expiry = lib[105], lib[107]
+local max_hold = lib[115]
+local client_of = lib[69]
+local membership = lib[111]
+local STARTED, conclude, object_for = lib[84], lib[86], lib[97]
+local confirm = lib[117]
 local function renew_alone(lease, member, ttl, moment)
   local object, holder = lease.object, lease.holder
   set_expiry(object, holder, moment)
@@ -4715,11 +4716,11 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[161], lib[163]
+local finish, next_moment = lib[162], lib[164]
 local record = lib[35]
-local membership = lib[110]
-local object_of_key, return_lease = lib[98], lib[99]
-local forget_waiter = lib[118]
+local membership = lib[111]
+local object_of_key, return_lease = lib[99], lib[100]
+local forget_waiter = lib[119]
 local function remove_pod(lease, uid)
   if lease.only_client then
     local has_ended = (lease.uid or '') == uid and return_lease(lease.object, lease.holder)
@@ -4752,13 +4753,13 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[161]
-local hold_records = lib[112]
-local holds = lib[113]
+local finish = lib[162]
+local hold_records = lib[113]
+local holds = lib[114]
 local USES = lib[47]
-local moment_after = lib[104]
-local membership = lib[110]
-local object_for = lib[96]
+local moment_after = lib[105]
+local membership = lib[111]
+local object_for = lib[97]
 local function keep(hold, known)
   if hold.state == 'active' then
     membership.prolong(hold.lease, moment_after(hold.lease.ttl))
@@ -4791,12 +4792,12 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[161]
-local hold_pods = lib[111]
-local hold_records = lib[112]
-local holds = lib[113]
+local finish = lib[162]
+local hold_pods = lib[112]
+local hold_records = lib[113]
+local holds = lib[114]
 local USES = lib[47]
-local object_for = lib[96]
+local object_for = lib[97]
 local FIELDS, records = lib[1], lib[2]
 operation('permit_hold_record', FREES, function()
   local hold, action = hold_records.load(object_for(USES), ARGV[1]), ARGV[2]
@@ -4818,9 +4819,9 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[161]
+local finish = lib[162]
 local record = lib[35]
-local object_of_key = lib[98]
+local object_of_key = lib[99]
 local recall, remember = lib[42], lib[43]
 operation('permit_lost', GROWS, function()
   local request, holder, token, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
@@ -4834,10 +4835,10 @@ operation('permit_lost', GROWS, function()
 end)
 end
 do
-local finish = lib[161]
-local max_hold = lib[114]
+local finish = lib[162]
+local max_hold = lib[115]
 local lease_key = lib[15]
-local object_of_key = lib[98]
+local object_of_key = lib[99]
 operation('permit_time_left', FREES, function()
   local object = object_of_key()
   local is_held = call('HGET', lease_key(object, ARGV[1]), 'token') == ARGV[2]
@@ -4847,18 +4848,18 @@ operation('permit_time_left', FREES, function()
 end)
 end
 do
-local competitors = lib[155]
-local finish, next_moment = lib[161], lib[163]
-local hold_records = lib[112]
+local competitors = lib[156]
+local finish, next_moment = lib[162], lib[164]
+local hold_records = lib[113]
 local read_fields = lib[34]
 local listeners_of, listening = lib[53], lib[54]
-local membership = lib[110]
+local membership = lib[111]
 local lease_key = lib[15]
-local pauses = lib[79]
-local in_use, object_for = lib[92], lib[96]
+local pauses = lib[80]
+local in_use, object_for = lib[93], lib[97]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[117], lib[126], lib[127]
-local shares = lib[65]
+local followers_of, request_of, waiter_row = lib[118], lib[127], lib[128]
+local shares = lib[66]
 local NAMESPACES = 100
 local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
 for i = 1, #FIELDS.holder do
@@ -4963,7 +4964,7 @@ do
 local listeners_of = lib[53]
 local awaited_key, meta_of = lib[6], lib[16]
 local records = lib[2]
-local read_request, waiter_row = lib[125], lib[127]
+local read_request, waiter_row = lib[126], lib[128]
 local LONGEST_OBSTACLES = 200000
 local function absent_objects(limit)
   local absent = {}
@@ -4997,17 +4998,17 @@ operation('awaited_read', FREES, function()
 end)
 end
 do
-local acquires = lib[109]
-local has_contender = lib[130]
-local is_uninvited, pod_fields = lib[62], lib[63]
+local acquires = lib[110]
+local has_contender = lib[131]
+local is_uninvited, pod_fields = lib[63], lib[64]
 local record, wake = lib[35], lib[38]
-local moment_for, set_expiry, set_permits, ttl_for = lib[105], lib[106], lib[107], lib[108]
-local client_of = lib[68]
-local membership = lib[110]
+local moment_for, set_expiry, set_permits, ttl_for = lib[106], lib[107], lib[108], lib[109]
+local client_of = lib[69]
+local membership = lib[111]
 local alive_key, is_parked, request_key = lib[5], lib[14], lib[20]
-local newest = lib[115]
-local end_lease, entry_of, fits, is_too_large = lib[87], lib[88], lib[90], lib[93]
-local confirm = lib[116]
+local newest = lib[116]
+local end_lease, entry_of, fits, is_too_large = lib[88], lib[89], lib[91], lib[94]
+local confirm = lib[117]
 local function first_item(request, test)
   for _, item in ipairs(request.items) do
     if test(item) then
@@ -5150,41 +5151,41 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[167] = first_item
-lib[168] = is_of_predecessor
-lib[169] = keep_all
-lib[170] = lease_of
+lib[168] = first_item
+lib[169] = is_of_predecessor
+lib[170] = keep_all
+lib[171] = lease_of
 end
 do
-local ages = lib[156]
-local stand_guard = lib[135]
-local conflicts = lib[157]
-local BACKFILL_SCAN, has_contender = lib[129], lib[130]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[145],
-  lib[146], lib[147], lib[148], lib[149], lib[150], lib[154]
-local finish, look_again, note_look = lib[161], lib[162], lib[164]
-local is_uninvited = lib[62]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[167], lib[168], lib[169], lib[170]
-local holds = lib[113]
+local ages = lib[157]
+local stand_guard = lib[136]
+local conflicts = lib[158]
+local BACKFILL_SCAN, has_contender = lib[130], lib[131]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[146],
+  lib[147], lib[148], lib[149], lib[150], lib[151], lib[155]
+local finish, look_again, note_look = lib[162], lib[163], lib[165]
+local is_uninvited = lib[63]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[168], lib[169], lib[170], lib[171]
+local holds = lib[114]
 local announce, record = lib[28], lib[35]
 local key_lists = lib[44]
 local MAKES = lib[45]
-local add_lease, describe_lease, grant, moment_for = lib[101], lib[102], lib[103], lib[105]
-local max_hold = lib[114]
-local member_name = lib[70]
+local add_lease, describe_lease, grant, moment_for = lib[102], lib[103], lib[104], lib[106]
+local max_hold = lib[115]
+local member_name = lib[71]
 local id_of, is_parked, lease_key, namespace_of, request_key = lib[12], lib[14], lib[15], lib[18], lib[20]
-local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[83],
-  lib[84], lib[85], lib[88], lib[90], lib[91], lib[92], lib[93], lib[97]
-local lifecycle, return_lease = lib[94], lib[99]
-local stands_in = lib[142]
-local plain = lib[60]
-local note_pod = lib[64]
+local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[84],
+  lib[85], lib[86], lib[89], lib[91], lib[92], lib[93], lib[94], lib[98]
+local lifecycle, return_lease = lib[95], lib[100]
+local stands_in = lib[143]
+local plain = lib[61]
+local note_pod = lib[65]
 local records = lib[2]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[118], lib[122], lib[125], lib[128]
-local shares = lib[65]
-local acquire_shortcut = lib[165]
-local slot_pauses = lib[80]
-local serve = lib[159]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[119], lib[123], lib[126], lib[129]
+local shares = lib[66]
+local acquire_shortcut = lib[166]
+local slot_pauses = lib[81]
+local serve = lib[160]
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
 local HOLDERS_NAMED = 3
 local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
@@ -5575,15 +5576,15 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[153]
-local finish = lib[161]
+local pass_place = lib[154]
+local finish = lib[162]
 local record = lib[35]
 local key_lists = lib[44]
-local membership = lib[110]
+local membership = lib[111]
 local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
-local check_count, entry_of, object_named, object_of_key, return_lease = lib[84], lib[88], lib[97], lib[98],
-  lib[99]
-local leave_queue = lib[122]
+local check_count, entry_of, object_named, object_of_key, return_lease = lib[85], lib[89], lib[98], lib[99],
+  lib[100]
+local leave_queue = lib[123]
 local function withdraw(object, request, caller, reason, member)
   local holder = entry_of(object, {id = request, holder = caller})
   local held = call('ZSCORE', object.leases, holder)
@@ -5627,15 +5628,15 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local await_creation = lib[144]
-local WATCHERS, finish, look_again, note_look = lib[160], lib[161], lib[162], lib[164]
-local is_uninvited = lib[62]
+local await_creation = lib[145]
+local WATCHERS, finish, look_again, note_look = lib[161], lib[162], lib[163], lib[165]
+local is_uninvited = lib[63]
 local key_lists = lib[44]
-local moment_for, set_expiry = lib[105], lib[106]
+local moment_for, set_expiry = lib[106], lib[107]
 local is_parked, lease_key, request_key, sequence_key = lib[14], lib[15], lib[20], lib[21]
-local entry_of, object_named = lib[88], lib[97]
-local stands_in, sticking_point = lib[142], lib[143]
-local read_request = lib[125]
+local entry_of, object_named = lib[89], lib[98]
+local stands_in, sticking_point = lib[143], lib[144]
+local read_request = lib[126]
 local function is_outdated(object)
   return object.has_new_spec or object.keyed ~= (object.parent and call('HGET', object.parent, 'keyed') or false)
 end
@@ -5718,12 +5719,12 @@ operation('permit_heartbeat', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[161], lib[163]
+local finish, next_moment = lib[162], lib[164]
 local record = lib[35]
 local keys = lib[48]
 local index_key = lib[13]
-local is_foreign, is_successor = lib[55], lib[56]
-local lifecycle, object_of_key = lib[94], lib[98]
+local is_foreign, is_successor = lib[56], lib[57]
+local lifecycle, object_of_key = lib[95], lib[99]
 local FIELDS, records = lib[1], lib[2]
 local function changes_kind(object, spec)
   return keys.changes_keyed(object, spec) or not object.window ~= not spec.window
@@ -5802,12 +5803,12 @@ operation('permit_define', GROWS, function()
 end)
 end
 do
-local competitors = lib[155]
-local finish = lib[161]
+local competitors = lib[156]
+local finish = lib[162]
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[48]
-local may_delete = lib[57]
-local lifecycle, object_for = lib[94], lib[96]
+local may_delete = lib[58]
+local lifecycle, object_for = lib[95], lib[97]
 local recall, remember = lib[42], lib[43]
 local function delete(object, request, owner)
   if not lifecycle.dismiss_queue(object, 'deleted') then
@@ -5853,10 +5854,10 @@ operation('permit_delete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[161], lib[163]
+local finish, next_moment = lib[162], lib[164]
 local broadcast, record = lib[30], lib[35]
 local keys = lib[48]
-local lifecycle, object_for = lib[94], lib[96]
+local lifecycle, object_for = lib[95], lib[97]
 local recall, remember = lib[42], lib[43]
 operation('permit_reset', FREES, function()
   local request, detail = ARGV[1], ARGV[2]
@@ -5881,15 +5882,15 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[161], lib[163]
+local finish, next_moment = lib[162], lib[164]
 local MAKES = lib[45]
-local moment_after = lib[104]
+local moment_after = lib[105]
 local id_of, split_id = lib[12], lib[24]
-local pauses = lib[79]
-local object_for = lib[96]
+local pauses = lib[80]
+local object_for = lib[97]
 local recall, remember = lib[42], lib[43]
-local slot_pauses = lib[80]
-local slots = lib[81]
+local slot_pauses = lib[81]
+local slots = lib[82]
 operation('permit_pause', GROWS, function()
   local request, ends = ARGV[1], moment_after(whole(2, 'ms', 0))
   local object = object_for(split_id(id_of(KEY)) and MAKES)
@@ -5911,13 +5912,13 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[161], lib[163]
+local finish, next_moment = lib[162], lib[164]
 local keys = lib[48]
-local pauses = lib[79]
-local object_for = lib[96]
+local pauses = lib[80]
+local object_for = lib[97]
 local recall, remember = lib[42], lib[43]
-local slot_pauses = lib[80]
-local slots = lib[81]
+local slot_pauses = lib[81]
+local slots = lib[82]
 operation('permit_resume', FREES, function()
   local request, object = ARGV[1], object_for()
   local code, names = recall(object, request), slots.named(object, ARGV[3])
@@ -5944,23 +5945,23 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[155]
-local finish, next_moment = lib[161], lib[163]
-local pod_fields = lib[63]
-local hold_records = lib[112]
+local competitors = lib[156]
+local finish, next_moment = lib[162], lib[164]
+local pod_fields = lib[64]
+local hold_records = lib[113]
 local record, set, wake = lib[35], lib[37], lib[38]
 local keys = lib[48]
-local add_lease, moment_after, set_permits = lib[101], lib[104], lib[107]
-local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[66], lib[67], lib[68], lib[70]
-local membership = lib[110]
+local add_lease, moment_after, set_permits = lib[102], lib[105], lib[108]
+local MEMBER, MEMBERS_LIMIT, client_of, member_name = lib[67], lib[68], lib[69], lib[71]
+local membership = lib[111]
 local lease_key = lib[15]
-local pauses = lib[79]
-local in_use, lifecycle, object_for = lib[92], lib[94], lib[96]
+local pauses = lib[80]
+local in_use, lifecycle, object_for = lib[93], lib[95], lib[97]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue = lib[122]
-local read_lost, restore = lib[58], lib[59]
+local leave_queue = lib[123]
+local read_lost, restore = lib[59], lib[60]
 local recall = lib[42]
-local slots = lib[81]
+local slots = lib[82]
 local function was_released(object, lease, member)
   local since = tonumber(lease.since)
   if not member then
@@ -6084,8 +6085,8 @@ end)
 end
 do
 local lease_key = lib[15]
-local return_lease = lib[99]
-local forget_waiter = lib[118]
+local return_lease = lib[100]
+local forget_waiter = lib[119]
 local recall = lib[42]
 local function lease_to_run(object, holder, token)
   local ends = call('ZSCORE', object.leases, holder)
@@ -6102,16 +6103,16 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[171] = lease_to_run
-lib[172] = stop_running
+lib[172] = lease_to_run
+lib[173] = stop_running
 end
 do
-local finish, next_moment = lib[161], lib[163]
+local finish, next_moment = lib[162], lib[164]
 local broadcast, record = lib[30], lib[35]
 local USES = lib[47]
 local end_waits = lib[51]
-local lease_to_run, stop_running = lib[171], lib[172]
-local lifecycle, object_for = lib[94], lib[96]
+local lease_to_run, stop_running = lib[172], lib[173]
+local lifecycle, object_for = lib[95], lib[97]
 local memory_key, recall, remember = lib[40], lib[42], lib[43]
 local function repeated(object, holder, token)
   local t = call('HMGET', object.meta, 'executor', 'sealed')
@@ -6158,11 +6159,11 @@ operation('once_complete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[161], lib[163]
+local finish, next_moment = lib[162], lib[164]
 local record = lib[35]
 local USES = lib[47]
-local lease_to_run, stop_running = lib[171], lib[172]
-local object_for = lib[96]
+local lease_to_run, stop_running = lib[172], lib[173]
+local object_for = lib[97]
 local recall, remember = lib[42], lib[43]
 local function decide(object, request, holder, token, reason)
   if recall(object, request) then
@@ -6191,11 +6192,11 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[161]
+local finish = lib[162]
 local note_awaited = lib[33]
 local MAKES = lib[45]
 local keep_listener = lib[52]
-local object_for = lib[96]
+local object_for = lib[97]
 operation('once_wait', GROWS, function()
   local object = object_for(MAKES)
   local is_new = not object.done and keep_listener(object.meta, ARGV[1])
@@ -6357,31 +6358,31 @@ local function finish(object)
     announce(object)
   end
 end
-lib[173] = answered
-lib[174] = await_creation
-lib[175] = begin_life
-lib[176] = change
-lib[177] = clear_fields
-lib[178] = finish
-lib[179] = latch
-lib[180] = look_again
-lib[181] = note_name
-lib[182] = number
-lib[183] = open_for
-lib[184] = register
-lib[185] = tell
-lib[186] = tell_progress
-lib[187] = unregister
-lib[188] = is_whole
+lib[174] = answered
+lib[175] = await_creation
+lib[176] = begin_life
+lib[177] = change
+lib[178] = clear_fields
+lib[179] = finish
+lib[180] = latch
+lib[181] = look_again
+lib[182] = note_name
+lib[183] = number
+lib[184] = open_for
+lib[185] = register
+lib[186] = tell
+lib[187] = tell_progress
+lib[188] = unregister
+lib[189] = is_whole
 end
 do
 local broadcast, record = lib[30], lib[35]
 local keys = lib[48]
-local change, finish, latch = lib[176], lib[178], lib[179]
+local change, finish, latch = lib[177], lib[179], lib[180]
 local index_key = lib[13]
-local is_foreign, is_successor = lib[55], lib[56]
+local is_foreign, is_successor = lib[56], lib[57]
 local records = lib[2]
-local read_lost, restore = lib[58], lib[59]
+local read_lost, restore = lib[59], lib[60]
 local recall, remember = lib[42], lib[43]
 local function complete(spec, kind)
   for _, field in ipairs(kind.fields) do
@@ -6403,6 +6404,9 @@ local function differs(object, spec)
   return false
 end
 local function apply(object, spec, kind, event)
+  if kind.prepare then
+    kind.prepare(object, spec, event == 'created' or event == 'replaced')
+  end
   local former = {}
   for field, value in pairs(spec) do
     former[field] = object.state[field]
@@ -6501,11 +6505,11 @@ local function reset(request, detail, kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[189] = define
-lib[190] = import
-lib[191] = latch_for
-lib[192] = latch_kind
-lib[193] = reset
+lib[190] = define
+lib[191] = import
+lib[192] = latch_for
+lib[193] = latch_kind
+lib[194] = reset
 end
 do
 local notes = {}
@@ -6535,12 +6539,12 @@ do
     call('HDEL', object.called, field(topic, id))
   end
 end
-lib[194] = notes
+lib[195] = notes
 end
 do
-local number = lib[182]
+local number = lib[183]
 local legacy = lib[3]
-local notes = lib[194]
+local notes = lib[195]
 local records = lib[2]
 local participants = {}
 do
@@ -6675,12 +6679,12 @@ do
     return call('ZSCORE', counted, id) and '+' .. id or id
   end
 end
-lib[195] = participants
+lib[196] = participants
 end
 do
 local legacy = lib[3]
-local notes = lib[194]
-local participants = lib[195]
+local notes = lib[195]
+local participants = lib[196]
 local coming = {}
 do
   local SHOWN = 100
@@ -6734,12 +6738,12 @@ do
     return ''
   end
 end
-lib[196] = coming
+lib[197] = coming
 end
 do
 local record = lib[35]
-local answered, change, finish, tell = lib[173], lib[176], lib[178], lib[185]
-local latch_for = lib[191]
+local answered, change, finish, tell = lib[174], lib[177], lib[179], lib[186]
+local latch_for = lib[192]
 local end_waits = lib[51]
 local id_of = lib[12]
 local remember = lib[43]
@@ -6781,10 +6785,10 @@ function failing.once(use, act)
   local phase = object.state.phase
   return {code, until_moment(kind.deadline(object)), phase, phase == 'Failed' and object.state.reason or ''}
 end
-lib[197] = failing
+lib[198] = failing
 end
 do
-local coming = lib[196]
+local coming = lib[197]
 local read_fields = lib[34]
 local listeners_of, listening = lib[53], lib[54]
 local records = lib[2]
@@ -6812,15 +6816,15 @@ local function snapshot(object, kind, waiters_limit, own)
   own.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, own)
 end
-lib[198] = named_rows
-lib[199] = snapshot
+lib[199] = named_rows
+lib[200] = snapshot
 end
 do
 local announce, broadcast, record = lib[28], lib[30], lib[35]
 local keys = lib[48]
-local latch = lib[179]
+local latch = lib[180]
 local drop_listeners = lib[50]
-local may_delete = lib[57]
+local may_delete = lib[58]
 local recall, remember = lib[42], lib[43]
 operation('latch_delete', FREES, function()
   local request, owner = ARGV[1], ARGV[2]
@@ -6847,7 +6851,7 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local finish, latch, unregister = lib[178], lib[179], lib[187]
+local finish, latch, unregister = lib[179], lib[180], lib[188]
 operation('latch_leave', FREES, function()
   local object = latch()
   unregister(object, ARGV[1])
@@ -6856,14 +6860,14 @@ operation('latch_leave', FREES, function()
 end)
 end
 do
-local coming = lib[196]
-local failing = lib[197]
+local coming = lib[197]
+local failing = lib[198]
 local record = lib[35]
 local MAKES, USES = lib[45], lib[47]
-local change, finish, number, tell_progress = lib[176], lib[178], lib[182], lib[186]
+local change, finish, number, tell_progress = lib[177], lib[179], lib[183], lib[187]
 local legacy = lib[3]
-local notes = lib[194]
-local participants = lib[195]
+local notes = lib[195]
+local participants = lib[196]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local function read_arguments()
@@ -6983,11 +6987,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[197]
+local failing = lib[198]
 local record = lib[35]
 local USES = lib[47]
-local finish, tell_progress = lib[178], lib[186]
-local participants = lib[195]
+local finish, tell_progress = lib[179], lib[187]
+local participants = lib[196]
 local records = lib[2]
 operation('latch_repeat', FREES, function()
   local repeats = records.rows(1, 'repeats', {created = true})
@@ -7015,9 +7019,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[196]
-local failing = lib[197]
-local change, finish = lib[176], lib[178]
+local coming = lib[197]
+local failing = lib[198]
+local change, finish = lib[177], lib[179]
 operation('latch_hold', GROWS, function()
   local holder, superseded = ARGV[1], ARGV[2] == '1' and '1' or ''
   local object, kind = failing.latch(nil)
@@ -7041,9 +7045,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[197]
+local failing = lib[198]
 local MAKES = lib[45]
-local change = lib[176]
+local change = lib[177]
 operation('latch_fail', GROWS, function()
   return failing.once(MAKES, function(object, kind)
     local phase = object.state.phase
@@ -7061,10 +7065,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[197]
+local failing = lib[198]
 local record = lib[35]
 local USES = lib[47]
-local change, clear_fields = lib[176], lib[177]
+local change, clear_fields = lib[177], lib[178]
 operation('latch_reopen', GROWS, function()
   local timeout = whole(2, 'timeout', 0)
   return failing.once(USES, function(object, kind)
@@ -7084,14 +7088,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[196]
-local failing = lib[197]
+local coming = lib[197]
+local failing = lib[198]
 local record = lib[35]
-local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[175], lib[176], lib[177],
-  lib[188], lib[181], lib[182], lib[185]
-local latch_kind = lib[192]
+local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[176], lib[177], lib[178],
+  lib[189], lib[182], lib[183], lib[186]
+local latch_kind = lib[193]
 local end_waits = lib[51]
-local notes = lib[194]
+local notes = lib[195]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000
 local NAMED_MOST = 3
@@ -7229,35 +7233,35 @@ local BARRIER = latch_kind{
   end,
 }
 failing.kinds.barrier = BARRIER
-lib[200] = BARRIER
-lib[201] = add_arrival
-lib[202] = advance
-lib[203] = arrived
-lib[204] = deadline
-lib[205] = is_cyclic
-lib[206] = open_if_complete
-lib[207] = progress
-lib[208] = resume_deadline
-lib[209] = set_deadline
-lib[210] = target
+lib[201] = BARRIER
+lib[202] = add_arrival
+lib[203] = advance
+lib[204] = arrived
+lib[205] = deadline
+lib[206] = is_cyclic
+lib[207] = open_if_complete
+lib[208] = progress
+lib[209] = resume_deadline
+lib[210] = set_deadline
+lib[211] = target
 end
 do
-local BARRIER = lib[200]
-local define = lib[189]
+local BARRIER = lib[201]
+local define = lib[190]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
-local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[200],
-  lib[201], lib[202], lib[203], lib[204], lib[206], lib[207], lib[210]
-local coming = lib[196]
+local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[201],
+  lib[202], lib[203], lib[204], lib[205], lib[207], lib[208], lib[211]
+local coming = lib[197]
 local MAKES = lib[45]
-local answered, change, finish, note_name, number, tell_progress = lib[173], lib[176], lib[178], lib[181],
-  lib[182], lib[186]
-local latch_for = lib[191]
-local notes = lib[194]
-local participants = lib[195]
+local answered, change, finish, note_name, number, tell_progress = lib[174], lib[177], lib[179], lib[182],
+  lib[183], lib[187]
+local latch_for = lib[192]
+local notes = lib[195]
+local participants = lib[196]
 local remember = lib[43]
 local function rename(object, who)
   local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
@@ -7323,12 +7327,12 @@ end)
 end
 do
 local BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline =
-  lib[200], lib[201], lib[202], lib[204], lib[205], lib[206], lib[207], lib[208]
+  lib[201], lib[202], lib[203], lib[205], lib[206], lib[207], lib[208], lib[209]
 local MAKES = lib[45]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[174],
-  lib[178], lib[180], lib[182], lib[183], lib[184], lib[186], lib[187]
-local latch_for = lib[191]
-local participants = lib[195]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[175],
+  lib[179], lib[181], lib[183], lib[184], lib[185], lib[187], lib[188]
+local latch_for = lib[192]
+local participants = lib[196]
 local function awaited(object, holder, cycle)
   if not is_cyclic(object) then
     return 1
@@ -7383,14 +7387,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[200], lib[202],
-  lib[203], lib[204], lib[205], lib[207], lib[209], lib[210]
+local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[201], lib[203],
+  lib[204], lib[205], lib[206], lib[208], lib[210], lib[211]
 local record = lib[35]
 local USES = lib[47]
-local change, clear_fields, finish, tell_progress = lib[176], lib[177], lib[178], lib[186]
-local latch_for = lib[191]
-local notes = lib[194]
-local participants = lib[195]
+local change, clear_fields, finish, tell_progress = lib[177], lib[178], lib[179], lib[187]
+local latch_for = lib[192]
+local notes = lib[195]
+local participants = lib[196]
 local memory_key = lib[40]
 local function withdraw(object, who)
   local was_counted = call('ZREM', object.arrivals, who.id) == 1
@@ -7429,10 +7433,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, advance, arrived = lib[200], lib[202], lib[203]
-local finish = lib[178]
-local latch_for = lib[191]
-local named_rows, snapshot = lib[198], lib[199]
+local BARRIER, advance, arrived = lib[201], lib[203], lib[204]
+local finish = lib[179]
+local latch_for = lib[192]
+local named_rows, snapshot = lib[199], lib[200]
 operation('barrier_read', FREES, function()
   local limit, waiters_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, BARRIER)
@@ -7447,16 +7451,16 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[200]
-local reset = lib[193]
+local BARRIER = lib[201]
+local reset = lib[194]
 operation('barrier_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], BARRIER)
 end)
 end
 do
-local BARRIER, arrived, is_cyclic, set_deadline = lib[200], lib[203], lib[205], lib[209]
-local change, clear_fields, note_name, number = lib[176], lib[177], lib[181], lib[182]
-local import = lib[190]
+local BARRIER, arrived, is_cyclic, set_deadline = lib[201], lib[204], lib[206], lib[210]
+local change, clear_fields, note_name, number = lib[177], lib[178], lib[182], lib[183]
+local import = lib[191]
 local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
@@ -7482,14 +7486,14 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[196]
-local failing = lib[197]
+local coming = lib[197]
+local failing = lib[198]
 local record = lib[35]
-local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[173], lib[175],
-  lib[176], lib[177], lib[178], lib[182], lib[185], lib[186]
-local latch_for, latch_kind = lib[191], lib[192]
+local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[174], lib[176],
+  lib[177], lib[178], lib[179], lib[183], lib[186], lib[187]
+local latch_for, latch_kind = lib[192], lib[193]
 local end_waits = lib[51]
-local participants = lib[195]
+local participants = lib[196]
 local FIELDS = lib[1]
 local remember = lib[43]
 local function deadline()
@@ -7574,17 +7578,17 @@ local function change_counter(use, step)
   finish(object)
   return reply
 end
-lib[211] = WAITGROUP
-lib[212] = begin_round
-lib[213] = change_counter
-lib[214] = counter
-lib[215] = end_round
-lib[216] = progress
-lib[217] = repeated
+lib[212] = WAITGROUP
+lib[213] = begin_round
+lib[214] = change_counter
+lib[215] = counter
+lib[216] = end_round
+lib[217] = progress
+lib[218] = repeated
 end
 do
-local WAITGROUP = lib[211]
-local define = lib[189]
+local WAITGROUP = lib[212]
+local define = lib[190]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
@@ -7592,9 +7596,9 @@ end
 do
 local record = lib[35]
 local MAKES = lib[45]
-local change, note_name, number = lib[176], lib[181], lib[182]
-local notes = lib[194]
-local begin_round, change_counter, counter, repeated = lib[212], lib[213], lib[214], lib[217]
+local change, note_name, number = lib[177], lib[182], lib[183]
+local notes = lib[195]
+local begin_round, change_counter, counter, repeated = lib[213], lib[214], lib[215], lib[218]
 local function is_done(object, who)
   return call('ZSCORE', object.finished, who.uid)
     or object.state.phase ~= 'Done'
@@ -7625,13 +7629,13 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local coming = lib[196]
+local coming = lib[197]
 local record = lib[35]
 local USES = lib[47]
-local change, note_name, number = lib[176], lib[181], lib[182]
-local notes = lib[194]
-local participants = lib[195]
-local change_counter, counter, end_round, repeated = lib[213], lib[214], lib[215], lib[217]
+local change, note_name, number = lib[177], lib[182], lib[183]
+local notes = lib[195]
+local participants = lib[196]
+local change_counter, counter, end_round, repeated = lib[214], lib[215], lib[216], lib[218]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   if left >= 0 then
@@ -7692,10 +7696,10 @@ end)
 end
 do
 local MAKES = lib[45]
-local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[174], lib[178],
-  lib[182], lib[183], lib[184], lib[186], lib[187]
-local latch_for = lib[191]
-local WAITGROUP, progress = lib[211], lib[216]
+local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[175], lib[179],
+  lib[183], lib[184], lib[185], lib[187], lib[188]
+local latch_for = lib[192]
+local WAITGROUP, progress = lib[212], lib[217]
 operation('waitgroup_wait', GROWS, function()
   local request, cycle, allow_idle = ARGV[1], whole(2, 'cycle', 0), ARGV[3] == '1'
   local object = latch_for(MAKES, WAITGROUP)
@@ -7723,9 +7727,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local latch_for = lib[191]
-local named_rows, snapshot = lib[198], lib[199]
-local WAITGROUP, counter = lib[211], lib[214]
+local latch_for = lib[192]
+local named_rows, snapshot = lib[199], lib[200]
+local WAITGROUP, counter = lib[212], lib[215]
 operation('waitgroup_read', FREES, function()
   local limit, waiters_limit = whole(1, 'members_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, WAITGROUP)
@@ -7742,16 +7746,16 @@ operation('waitgroup_read', FREES, function()
 end)
 end
 do
-local reset = lib[193]
-local WAITGROUP = lib[211]
+local reset = lib[194]
+local WAITGROUP = lib[212]
 operation('waitgroup_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], WAITGROUP)
 end)
 end
 do
-local change, note_name, number = lib[176], lib[181], lib[182]
-local import = lib[190]
-local WAITGROUP, counter = lib[211], lib[214]
+local change, note_name, number = lib[177], lib[182], lib[183]
+local import = lib[191]
+local WAITGROUP, counter = lib[212], lib[215]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -7774,25 +7778,41 @@ end)
 end
 do
 local broadcast, record = lib[30], lib[35]
-local begin_life, change, is_whole, number, tell = lib[175], lib[176], lib[188], lib[182], lib[185]
-local latch_kind = lib[192]
+local begin_life, change, clear_fields, is_whole, number, tell = lib[176], lib[177], lib[178], lib[189],
+  lib[183], lib[186]
+local latch_kind = lib[193]
 local end_waits = lib[51]
 local evaluated_key = lib[23]
-local FIELDS = lib[1]
+local INHERITED = lib[55]
+local FIELDS, records = lib[1], lib[2]
 local EVALUATION_REST = 1000
+local EVALUATION = {'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}
+local DECISION = {'opened', 'failed', 'outdated'}
 local function deadline(object)
   local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.verdict == 'Waiting' and moment > 0 and moment or math.huge
 end
 local function set_deadline(object)
   local timeout = is_whole(object) and 0 or number(object, 'timeout')
-  change(object, 'deadline', timeout > 0 and text(number(object, 'created') + timeout) or '')
+  local start = math.max(number(object, 'created'), number(object, 'revised'))
+  change(object, 'deadline', timeout > 0 and text(start + timeout) or '')
+end
+local function parent_of(object)
+  if not object.parent then
+    return {}
+  end
+  return records.load(object.parent, {'total', 'revised', 'moved'})
 end
 local function begin_epoch(object)
-  begin_life(object, 'Waiting', {
-    'override', 'opened', 'failed', 'reason', 'met', 'checks', 'evaluated', 'asked', 'progress', 'shown',
-    'superseded', 'supersededchecks',
-  })
+  begin_life(object, 'Waiting', {'override', 'progress', 'shown', 'revised', 'moved'})
+  clear_fields(object, EVALUATION)
+  clear_fields(object, DECISION)
+  local parent = parent_of(object)
+  for _, field in ipairs({'total', 'revised'}) do -- an outdated key has had the total of earlier conditions
+    if parent[field] then
+      change(object, field, parent[field])
+    end
+  end
   change(object, 'verdict', 'Waiting')
   change(object, 'cycle', '1')
   set_deadline(object)
@@ -7821,6 +7841,7 @@ local function settle(object, why)
   end
 end
 local function decide(object, verdict, moment, reason)
+  clear_fields(object, DECISION) -- a reset by an earlier release leaves the fields that it does not know
   change(object, 'verdict', verdict)
   change(object, verdict == 'Open' and 'opened' or 'failed', moment)
   change(object, 'reason', reason)
@@ -7834,6 +7855,53 @@ local function advance(object)
     local missing = object.state.reason or ''
     decide(object, 'Failed', object.state.deadline,
       'timeout with ' .. how_far(object) .. (missing ~= '' and ' (' .. missing .. ')' or ''))
+  end
+end
+local function judge_anew(object, moment, why)
+  clear_fields(object, EVALUATION)
+  clear_fields(object, DECISION)
+  change(object, 'verdict', 'Waiting')
+  change(object, 'revised', text(moment))
+  set_deadline(object)
+  settle(object, why)
+end
+local function change_cluster(object)
+  change(object, 'moved', text(NOW))
+  judge_anew(object, NOW, 'in another cluster')
+end
+local function follow_parent(object)
+  local parent = parent_of(object)
+  local revised, moved = tonumber(parent.revised) or 0, tonumber(parent.moved) or 0
+  local unseen_from = math.max(number(object, 'revised') + 1, number(object, 'created'))
+  if moved >= unseen_from then
+    judge_anew(object, revised, 'in another cluster')
+  elseif revised >= unseen_from then
+    if deadline(object) <= revised then
+      advance(object)
+    end
+    if object.state.verdict == 'Waiting' then
+      judge_anew(object, revised, 'with other conditions')
+    else
+      change(object, 'outdated', '1')
+    end
+  end
+end
+local function prepare(object, spec, is_new)
+  local respells = spec.respells
+  spec.respells = nil
+  if is_new then
+    return
+  end
+  local state = object.state
+  if object.parent then
+    follow_parent(object)
+    if state.outdated and state.verdict ~= 'Waiting' then
+      spec.total = nil -- `met` counts the earlier conditions, and so must `total`
+    end
+  elseif state.owner == INHERITED then
+    change_cluster(object) -- again: nothing has evaluated the gate since the takeover, and its timeout may have passed
+  elseif state.conditions ~= spec.conditions and state.conditions ~= respells then
+    judge_anew(object, NOW, 'with other conditions')
   end
 end
 local function is_another_evaluated(object)
@@ -7860,13 +7928,14 @@ local GATE = latch_kind{
   advance = advance,
   begin = begin_epoch,
   deadline = deadline,
+  prepare = prepare,
   restarts = function() return false end,
   settle = function(object, former)
     if object.state.verdict ~= 'Waiting' then
       return
     end
     if former.conditions and former.conditions ~= object.state.conditions then
-      for _, field in ipairs({'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}) do
+      for _, field in ipairs(EVALUATION) do
         change(object, field, '')
       end
     end
@@ -7874,27 +7943,28 @@ local GATE = latch_kind{
     advance(object)
   end,
 }
-lib[218] = GATE
-lib[219] = advance
-lib[220] = ask
-lib[221] = deadline
-lib[222] = decide
-lib[223] = set_deadline
-lib[224] = settle
+lib[219] = GATE
+lib[220] = advance
+lib[221] = ask
+lib[222] = change_cluster
+lib[223] = deadline
+lib[224] = decide
+lib[225] = set_deadline
+lib[226] = settle
 end
 do
-local GATE = lib[218]
-local define = lib[189]
+local GATE = lib[219]
+local define = lib[190]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, advance, deadline, decide = lib[218], lib[219], lib[221], lib[222]
+local GATE, advance, deadline, decide = lib[219], lib[220], lib[223], lib[224]
 local set = lib[37]
 local USES = lib[47]
-local change, finish, number, tell_progress = lib[176], lib[178], lib[182], lib[186]
-local latch_for = lib[191]
+local change, finish, number, tell_progress = lib[177], lib[179], lib[183], lib[187]
+local latch_for = lib[192]
 local evaluated_key = lib[23]
 local EVALUATED_TTL = 5000
 local function note(object, verdict, fields)
@@ -7935,10 +8005,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE, advance, deadline, settle = lib[218], lib[219], lib[221], lib[224]
+local GATE, advance, deadline, settle = lib[219], lib[220], lib[223], lib[226]
 local MAKES = lib[45]
-local answered, change, finish = lib[173], lib[176], lib[178]
-local latch_for = lib[191]
+local answered, change, finish = lib[174], lib[177], lib[179]
+local latch_for = lib[192]
 local remember = lib[43]
 operation('gate_override', GROWS, function()
   local request, override = ARGV[1], ARGV[2]
@@ -7967,11 +8037,11 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, advance, ask, deadline = lib[218], lib[219], lib[220], lib[221]
+local GATE, advance, ask, deadline = lib[219], lib[220], lib[221], lib[223]
 local MAKES = lib[45]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[174],
-  lib[178], lib[180], lib[182], lib[183], lib[184], lib[186], lib[187]
-local latch_for = lib[191]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[175],
+  lib[179], lib[181], lib[183], lib[184], lib[185], lib[187], lib[188]
+local latch_for = lib[192]
 local function stay(object, request)
   register(object, request)
   local asked = ask(object)
@@ -8009,10 +8079,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, advance = lib[218], lib[219]
-local finish = lib[178]
-local latch_for = lib[191]
-local snapshot = lib[199]
+local GATE, advance = lib[219], lib[220]
+local finish = lib[179]
+local latch_for = lib[192]
+local snapshot = lib[200]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, GATE)
@@ -8025,20 +8095,38 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[218]
-local reset = lib[193]
+local GATE = lib[219]
+local reset = lib[194]
 operation('gate_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[218], lib[223]
-local import = lib[190]
+local GATE, set_deadline = lib[219], lib[225]
+local import = lib[191]
 operation('gate_import', GROWS, function()
   return import(GATE, function(object)
     set_deadline(object)
     return ''
   end)
+end)
+end
+do
+local GATE, change_cluster, deadline = lib[219], lib[222], lib[223]
+local keys = lib[48]
+local finish, is_whole = lib[179], lib[189]
+local latch_for = lib[192]
+operation('gate_inherit', FREES, function()
+  local object = latch_for(nil, GATE)
+  if not object.epoch then
+    return {'absent', -1}
+  end
+  change_cluster(object)
+  if is_whole(object) then
+    keys.renew_version(object)
+  end
+  finish(object)
+  return {'updated', until_moment(deadline(object))}
 end)
 end
 do

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_57550ca150"
+NAME: Final = "konductor_3fb8d302a3"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -18,6 +18,7 @@ OPERATIONS: Final = (
     "gate_define",
     "gate_evaluate",
     "gate_import",
+    "gate_inherit",
     "gate_override",
     "gate_read",
     "gate_reset",

@@ -1,14 +1,20 @@
--- Evaluates gates. A manual override wins over the verdict of the conditions, which is final.
+-- Evaluates gates. A manual override wins over the verdict of the conditions. A verdict is final for the conditions
+-- and the cluster that gave it.
 
 --@import journal: broadcast, record
---@import latch: begin_life, change, is_whole, number, tell
+--@import latch: begin_life, change, clear_fields, is_whole, number, tell
 --@import latch_lifecycle: latch_kind
 --@import listeners: end_waits
 --@import names: evaluated_key
---@import records: FIELDS
---@export GATE, advance, ask, deadline, decide, set_deadline, settle
+--@import ownership: INHERITED
+--@import records: FIELDS, records
+--@export GATE, advance, ask, change_cluster, deadline, decide, set_deadline, settle
 
 local EVALUATION_REST = 1000
+
+-- The fields that an evaluation leaves, and those that only a gate with a verdict has.
+local EVALUATION = {'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}
+local DECISION = {'opened', 'failed', 'outdated'}
 
 -- The moment at which a gate fails if its conditions are still undecided, with or without a manual override.
 local function deadline(object)
@@ -18,14 +24,28 @@ end
 
 local function set_deadline(object)
   local timeout = is_whole(object) and 0 or number(object, 'timeout')
-  change(object, 'deadline', timeout > 0 and text(number(object, 'created') + timeout) or '')
+  local start = math.max(number(object, 'created'), number(object, 'revised'))
+  change(object, 'deadline', timeout > 0 and text(start + timeout) or '')
+end
+
+-- Returns what a key needs to know of its parent; nothing for any other gate, or while the parent is being restored.
+local function parent_of(object)
+  if not object.parent then
+    return {}
+  end
+  return records.load(object.parent, {'total', 'revised', 'moved'})
 end
 
 local function begin_epoch(object)
-  begin_life(object, 'Waiting', {
-    'override', 'opened', 'failed', 'reason', 'met', 'checks', 'evaluated', 'asked', 'progress', 'shown',
-    'superseded', 'supersededchecks',
-  })
+  begin_life(object, 'Waiting', {'override', 'progress', 'shown', 'revised', 'moved'})
+  clear_fields(object, EVALUATION)
+  clear_fields(object, DECISION)
+  local parent = parent_of(object)
+  for _, field in ipairs({'total', 'revised'}) do -- an outdated key has had the total of earlier conditions
+    if parent[field] then
+      change(object, field, parent[field])
+    end
+  end
   change(object, 'verdict', 'Waiting')
   change(object, 'cycle', '1')
   set_deadline(object)
@@ -58,8 +78,9 @@ local function settle(object, why)
   end
 end
 
--- Stores a verdict. It is final until a reset.
+-- Stores a verdict. No later evaluation changes it.
 local function decide(object, verdict, moment, reason)
+  clear_fields(object, DECISION) -- a reset by an earlier release leaves the fields that it does not know
   change(object, 'verdict', verdict)
   change(object, verdict == 'Open' and 'opened' or 'failed', moment)
   change(object, 'reason', reason)
@@ -75,6 +96,61 @@ local function advance(object)
     local missing = object.state.reason or ''
     decide(object, 'Failed', object.state.deadline,
       'timeout with ' .. how_far(object) .. (missing ~= '' and ' (' .. missing .. ')' or ''))
+  end
+end
+
+-- Discards the verdict and the last evaluation, and starts the timeout again at `moment`. An override stays.
+local function judge_anew(object, moment, why)
+  clear_fields(object, EVALUATION)
+  clear_fields(object, DECISION)
+  change(object, 'verdict', 'Waiting')
+  change(object, 'revised', text(moment))
+  set_deadline(object)
+  settle(object, why)
+end
+
+local function change_cluster(object)
+  change(object, 'moved', text(NOW))
+  judge_anew(object, NOW, 'in another cluster')
+end
+
+-- Applies to a key the changes of conditions or cluster that its parent has had since the key's last use.
+local function follow_parent(object)
+  local parent = parent_of(object)
+  local revised, moved = tonumber(parent.revised) or 0, tonumber(parent.moved) or 0
+  -- A key that an earlier release has created lacks `revised`, so its creation counts too.
+  local unseen_from = math.max(number(object, 'revised') + 1, number(object, 'created'))
+  if moved >= unseen_from then
+    judge_anew(object, revised, 'in another cluster')
+  elseif revised >= unseen_from then
+    if deadline(object) <= revised then
+      advance(object)
+    end
+    if object.state.verdict == 'Waiting' then
+      judge_anew(object, revised, 'with other conditions')
+    else
+      change(object, 'outdated', '1')
+    end
+  end
+end
+
+-- Discards a verdict that will not hold under a new spec.
+local function prepare(object, spec, is_new)
+  local respells = spec.respells
+  spec.respells = nil
+  if is_new then
+    return
+  end
+  local state = object.state
+  if object.parent then
+    follow_parent(object)
+    if state.outdated and state.verdict ~= 'Waiting' then
+      spec.total = nil -- `met` counts the earlier conditions, and so must `total`
+    end
+  elseif state.owner == INHERITED then
+    change_cluster(object) -- again: nothing has evaluated the gate since the takeover, and its timeout may have passed
+  elseif state.conditions ~= spec.conditions and state.conditions ~= respells then
+    judge_anew(object, NOW, 'with other conditions')
   end
 end
 
@@ -106,13 +182,14 @@ local GATE = latch_kind{
   advance = advance,
   begin = begin_epoch,
   deadline = deadline,
+  prepare = prepare,
   restarts = function() return false end,
   settle = function(object, former)
     if object.state.verdict ~= 'Waiting' then
       return
     end
     if former.conditions and former.conditions ~= object.state.conditions then
-      for _, field in ipairs({'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}) do
+      for _, field in ipairs(EVALUATION) do
         change(object, field, '')
       end
     end

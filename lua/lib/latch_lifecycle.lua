@@ -33,8 +33,12 @@ local function differs(object, spec)
 end
 
 -- Gives the object a spec, which includes its owner and labels. The `kind` has `restarts`, true if this change starts
--- an epoch; `begin`, which starts one; and `settle`, the effects of the new spec.
+-- an epoch; `begin`, which starts one; and `settle`, the effects of the new spec. It may have `prepare`, which sees
+-- the object with its former spec, and may take fields out of the new one.
 local function apply(object, spec, kind, event)
+  if kind.prepare then
+    kind.prepare(object, spec, event == 'created' or event == 'replaced')
+  end
   local former = {}
   for field, value in pairs(spec) do
     former[field] = object.state[field]

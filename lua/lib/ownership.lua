@@ -1,6 +1,6 @@
 -- Ownership of objects: by 'cli', or by the custom resource 'cr/<uid>'.
 
---@export is_foreign, is_successor, may_delete
+--@export INHERITED, is_foreign, is_successor, may_delete
 
 -- The owner of an object whose resource was in the cluster from which Redis was taken over.
 local INHERITED = 'cr/inherited'

@@ -54,8 +54,12 @@ class GateModel:
             return "created"
         if (life.wanted, life.timeout) == (wanted, timeout):
             return "unchanged"
-        if life.wanted != wanted and life.verdict == "Waiting":
-            life.met, life.looked, life.asked = 0, None, None
+        if life.wanted != wanted:
+            if sorted(life.wanted) != sorted(wanted):
+                life.since = self.now
+                self._decide("Waiting")
+            if life.verdict == "Waiting":
+                life.met, life.looked, life.asked = 0, None, None
         life.wanted, life.timeout = wanted, timeout
         self.expire()
         return "updated"
@@ -114,7 +118,7 @@ class GateModel:
         self.waiters.pop(request, None)
 
     def expire(self) -> None:
-        """Apply the deadline, which counts from the beginning of the epoch."""
+        """Apply the deadline, which counts from the beginning of the epoch or the last change of the conditions."""
         life = self.life
         if life and life.verdict == "Waiting" and life.timeout and self.now >= life.since + life.timeout:
             self._decide("Failed")

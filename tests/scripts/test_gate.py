@@ -102,13 +102,6 @@ def test_other_conditions_are_looked_at_anew(bench: Bench) -> None:
     assert status.evaluated_ms is None
 
 
-def test_other_conditions_do_not_close_a_gate_that_has_opened(bench: Bench) -> None:
-    door = gate(bench, JOB)
-    evaluate(bench, migrate="Complete")
-    door.define([JOB, "job/load"])
-    assert door.status().phase == "Open"
-
-
 # -------------------------------------------------------------- by hand
 
 

@@ -27,6 +27,7 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "dirty_clean": (f"{Kind.SEMAPHORE.key}/x", 7),
     "pulse_note": (0,),
     "gate_evaluate": ("7", "[]", "Open", 1, "", ""),
+    "gate_inherit": (),
     "gate_override": ("r", "Open"),
     "gate_read": (9,),
     "gate_reset": ("r", "by a"),

@@ -41,7 +41,7 @@ local moment_scores = {
 }
 local moment_fields = {
   'calm', 'watched', 'created', 'deadline', 'opened', 'failed', 'progress', 'since', 'aged', 'look', 'probed',
-  'evaluated', 'asked', 'offered', 'guarded', 'told', 'resumes', 'wanted', 'oldest', 'overdue',
+  'evaluated', 'revised', 'moved', 'asked', 'offered', 'guarded', 'told', 'resumes', 'wanted', 'oldest', 'overdue',
 }
 
 for _, key in ipairs(redis.call('KEYS', 'konductor:*')) do

@@ -20,12 +20,13 @@ __all__ = ["look", "look_at_ours"]
 FINAL = frozenset({"Complete", "Failed"})
 
 
-def look(k: Konductor, name: str, **jobs: str) -> bool:
+def look(k: Konductor, name: str, key: str | None = None, /, **jobs: str) -> bool:
     """Look at a gate: `migrate="Running"` says how the Job `migrate` stands, any other does not exist.
 
     Returns whether that was news.
     """
-    return _note(k, k.gate(name).status(), {ObjectRef("Job", k.namespace, job): _fact(s) for job, s in jobs.items()})
+    status = k.gate(name, key=key).status()
+    return _note(k, status, {ObjectRef("Job", k.namespace, job): _fact(s) for job, s in jobs.items()})
 
 
 def look_at_ours(k: Konductor, name: str) -> bool:
@@ -38,7 +39,7 @@ def look_at_ours(k: Konductor, name: str) -> bool:
 
 
 def _note(k: Konductor, status: GateStatus, facts: dict[ObjectRef, Fact]) -> bool:
-    keys = ObjectKeys(k.namespace, Kind.GATE, status.name)
+    keys = ObjectKeys(k.namespace, Kind.GATE, status.name, status.key)
     verdict = judge(status.spec, k.namespace, facts)
     return k.driver.run(gates.evaluate(keys, status.epoch, status.spec, verdict))
 

@@ -81,6 +81,7 @@ def test_what_does_what_it_says_passes_without_a_word(kind: str, spec: Any, old:
     assert verdict(kind, spec, old) == Verdict()
 
 
+NEXT_JOB = {"conditions": [{"type": "Job", "name": "next"}]}
 WARNED: list[tuple[str, Any, Any, dict[str, str], str]] = [
     (
         "Semaphore",
@@ -115,6 +116,9 @@ WARNED: list[tuple[str, Any, Any, dict[str, str], str]] = [
     ("Gate", {}, None, {}, "no conditions: the gate can only be opened manually"),
     ("Gate", {}, JOB, {}, "no conditions: the gate can only be opened manually"),
     ("Gate", {**JOB, "timeout": "1h"}, JOB, {"phase": "Closed", "verdict": "Open"}, "the gate is Open already"),
+    ("Gate", NEXT_JOB, JOB, {"verdict": "Open"}, "the conditions change, so the gate is judged anew: new pods may"),
+    ("Gate", NEXT_JOB, JOB, {"verdict": "Failed"}, "the conditions change, so the gate is judged anew"),
+    ("Gate", {**NEXT_JOB, "keyed": True}, {**JOB, "keyed": True}, {}, "the conditions change, but decided keys"),
 ]
 
 

@@ -15,13 +15,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.datastore.store import BUSY_KEYS, keys_of
+from konductor_core.controller.objects.gate_verdicts import verdict_scope
 from konductor_core.controller.objects.limits import StatusSizes
 from konductor_core.controller.objects.projection import DEGRADED, Problem, project, project_absent, status_patch
 from konductor_core.controller.watches.view import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import Conflict, Forbidden, Missing
-from konductor_core.models import BarrierStatus
+from konductor_core.models import BarrierStatus, GateStatus
 from konductor_core.pods.annotations import CONTROLLER, MIRROR_LABEL
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import INHERITED_OWNER
@@ -176,6 +177,8 @@ class Reconciler:
                 status, resource.status, resource.generation, problem, keys, room=room, eviction=self._eviction()
             )
             wanted |= self._events.cursor(resource)
+            if isinstance(status, GateStatus):
+                wanted |= verdict_scope(status.spec, key.namespace, self._view.installation)
         if patch := status_patch(resource.status, wanted):
             if await self._patch(resource, {"status": patch}, part="status") is None:
                 return None  # deleted or changed: its watch makes the key due again

@@ -10,16 +10,18 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.objects.gate_verdicts import restorable_status
 from konductor_core.controller.watches.view import moment_ms
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.flows.acquisition.conflicts import Newest
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.maintenance.restore import RecoveredState
-from konductor_core.models import STATUSES, BarrierSpec, Failure, Hold, LockSpec, Pause, SemaphoreSpec, Status
+from konductor_core.models import STATUSES, BarrierSpec, Failure, GateSpec, Hold, LockSpec, Pause, SemaphoreSpec, Status
 from konductor_core.models.base import fields_of, json_name, shape_of
 from konductor_core.models.pauses import SlotPause
 from konductor_core.models.storing import encode_status
@@ -120,6 +122,9 @@ class Restore:
             spec = resource.checked_spec()
         except InvalidInput:
             return False  # reported when the spec is applied
+        if isinstance(spec, GateSpec):
+            now_ms = await self._store.now_ms(resource.key.namespace)
+            resource = replace(resource, status=restorable_status(resource, spec, self._view.installation, now_ms))
         owner = "cli" if resource.is_mirror else resource.owner
         if spec.keyed:
             await self._restore_keys(resource, spec, owner)

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
+from konductor_core.errors import Unreadable
 from konductor_core.flows.protocol.objects import list_objects
-from konductor_core.flows.protocol.steps import Command, Flow
+from konductor_core.flows.protocol.steps import Call, Command, Flow
 from konductor_core.storage import keys as layout
+from konductor_core.storage.functions import FUNCTIONS
+from konductor_core.values.identity import Kind
 from konductor_core.values.installation import INHERITED_OWNER, Mark
 
 __all__ = ["claim", "inherit_objects", "read_mark", "write_mark"]
@@ -37,5 +42,8 @@ def inherit_objects(namespace: str) -> Flow[int]:
         meta = layout.ObjectKeys(namespace, kind, name).meta
         if ((yield Command(("HGET", meta, "owner"))) or "").startswith("cr/"):
             yield Command(("HSET", meta, "owner", INHERITED_OWNER))
+        if kind == Kind.GATE:
+            with suppress(Unreadable):  # what one team has written must not stop the takeover
+                yield Call(FUNCTIONS["gate_inherit"], meta, ())
     yield Command(("UNLINK", layout.mirrors(namespace)))  # else each missing mirror would count as deleted by a user
     return len(objects)

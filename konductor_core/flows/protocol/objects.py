@@ -10,20 +10,21 @@ from konductor_core import models
 from konductor_core.errors import InvalidInput, NotFound, Owned
 from konductor_core.flows.protocol.records import to_record, to_words
 from konductor_core.flows.protocol.steps import Answer, Call, Command, Flow
-from konductor_core.flows.protocol.unreadable import reads
+from konductor_core.flows.protocol.unreadable import MISREAD, reads
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.amounts import LEASED
 from konductor_core.values.identity import Kind
+from konductor_core.values.interruptions import reraise_interruption
 from konductor_core.values.names import check_name, unescaped
 from konductor_core.values.process import new_request_id, split_place
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from konductor_core.models import Event, Spec
+    from konductor_core.models import Event, GateSpec, Spec
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
@@ -113,7 +114,13 @@ def define(keys: ObjectKeys, spec: Spec, labels: Mapping[str, str] | None, owner
 
     if keys.key:
         raise InvalidInput(f"{keys.id} is a key of {keys.parent.id}, and has its spec: define that")
-    answer = yield from call(keys, "define", owner, compact(check_labels(labels)), *to_words(encode_spec(spec)))
+    stored_labels, fields = compact(check_labels(labels)), encode_spec(spec)
+    if keys.kind is Kind.GATE:
+        # The function compares only texts. It keeps the verdict if the gate still has the text that is named here.
+        stored = yield Command(("HGET", keys.meta, "conditions"))
+        if stored and stored != fields["conditions"] and _means_same(stored, cast("GateSpec", spec), keys.namespace):
+            fields["respells"] = stored
+    answer = yield from call(keys, "define", owner, stored_labels, *to_words(fields))
     code, _, epoch, current = answer.reply
     if code == Code.OWNED:
         raise _owned(keys, "change")
@@ -123,6 +130,18 @@ def define(keys: ObjectKeys, spec: Spec, labels: Mapping[str, str] | None, owner
             was = "limited by how many hold it" if spec.window_ms else "limited by how many start"
         raise InvalidInput(f"{keys.id} is {was}, and that cannot change", hint="delete it, and create it again")
     return Defined(cast("Any", str(code)), epoch, current)
+
+
+def _means_same(stored: str, spec: GateSpec, namespace: str) -> bool:
+    """Tell if the stored conditions of a gate mean the same as those of a spec. Unreadable ones do not."""
+    from konductor_core.models.storing import decoder
+
+    try:
+        former = decoder(models.GateSpec)({"conditions": stored})
+    except (InvalidInput, *MISREAD) as error:
+        reraise_interruption(error)
+        return False
+    return former.conditions_hash(namespace) == spec.conditions_hash(namespace)
 
 
 def _owned(keys: ObjectKeys, verb: str) -> Owned:

@@ -11,6 +11,7 @@ from konductor_core.gates.cycles import CycleSearch
 from konductor_core.models import SPECS, BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.base import fields_of, json_name, shape_of
 from konductor_core.models.permits import LockSpec
+from konductor_core.pods.annotations import Annotation
 from konductor_core.values.durations import MIN_KEPT_TTL, to_ms, to_text
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
@@ -44,7 +45,7 @@ def check_object(kind: str, document: Json, old: Json) -> tuple[str, ...]:
         found += _permits(spec.permits, before.permits if isinstance(before, SemaphoreSpec) else None)
         found += _slots(spec, mapping(old, "status"), was_named=bool(getattr(before, "slots", ())))
     if isinstance(spec, GateSpec):
-        found += _gate(spec, before if isinstance(before, GateSpec) else None, mapping(old, "status").get("verdict"))
+        found += _gate(spec, before if isinstance(before, GateSpec) else None, old)
     if isinstance(spec, BarrierSpec) and isinstance(before, BarrierSpec):
         found += _barrier(spec, before, mapping(old, "status").get("phase"))
     return tuple(f"konductor: {each}" for each in found)
@@ -144,9 +145,17 @@ def _barrier(spec: BarrierSpec, before: BarrierSpec, phase: object) -> list[str]
     return []
 
 
-def _gate(spec: GateSpec, before: GateSpec | None, verdict: object) -> list[str]:
+def _gate(spec: GateSpec, before: GateSpec | None, old: Json) -> list[str]:
     if not spec.conditions and (before is None or before.conditions):
         return ["no conditions: the gate can only be opened manually, with koncli gate open"]
-    if before is not None and verdict in {"Open", "Failed"} and not spec.keyed and spec != before:
+    if before is None:
+        return []
+    namespace, verdict = str(mapping(old, "metadata").get("namespace")), mapping(old, "status").get("verdict")
+    if spec.conditions_hash(namespace) != before.conditions_hash(namespace):
+        effect = "so the gate is judged anew: new pods may have passed already, and old replicas will wait"
+        if spec.keyed:
+            effect = "but decided keys keep their verdicts: new pods may have passed already"
+        return [f"the conditions change, {effect}; to give each release its own conditions, use {Annotation.WAIT_FOR}"]
+    if verdict in {"Open", "Failed"} and not spec.keyed and spec.timeout_ms != before.timeout_ms:
         return [f"the gate is {verdict} already, and a change has no effect on that: use koncli gate reset"]
     return []
