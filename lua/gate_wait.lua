@@ -1,7 +1,7 @@
 -- Answers whether the gate is open, counts the waiter until it is, and requests an evaluation of its conditions.
 -- KEY: object
 -- ARGV: request who
--- REPLY: code next_change_ms epoch cycle met total deadline_ms|open_for_ms reason phase unattended
+-- REPLY: code next_change_ms epoch cycle met total deadline_ms|decided_for_ms reason phase unattended
 -- GUARANTEE: a waiter that subscribed before this call misses nothing after it.
 
 --@import gate: GATE, advance, ask, deadline
@@ -40,9 +40,14 @@ operation('gate_wait', GROWS, function()
   end
   tell_progress(object, number(object, 'met'), number(object, 'total'), object.state.reason)
   finish(object)
+  local span = until_moment(deadline(object))
+  if code == OPEN then
+    span = open_for(object, 'opened')
+  elseif code == FAILED then
+    span = math.max(0, NOW - number(object, 'failed'))
+  end
   return {
-    code, next_change, object.epoch, 1, number(object, 'met'), number(object, 'total'),
-    code == OPEN and open_for(object, 'opened') or until_moment(deadline(object)),
+    code, next_change, object.epoch, 1, number(object, 'met'), number(object, 'total'), span,
     object.state.reason or '', object.state.phase, unattended,
   }
 end)

@@ -115,6 +115,7 @@
 --@include lib/gate
 --@include gate_define
 --@include gate_evaluate
+--@include gate_recheck
 --@include gate_override
 --@include gate_wait
 --@include gate_read

@@ -31,6 +31,9 @@ spec:
     - name: Phase
       type: string
       jsonPath: .status.phase
+    - name: Decided
+      type: date
+      jsonPath: .status.decidedAt
     - name: Run
       type: string
       jsonPath: .status.key
@@ -335,7 +338,7 @@ spec:
                 description: The unmet conditions, or the reason of the failure.
                 type: string
               checks: &id019
-                description: The state of each condition.
+                description: The state of each condition; once there is a verdict, the state at that time.
                 type: array
                 items:
                   type: object
@@ -368,13 +371,47 @@ spec:
                     remedy:
                       description: What to do if the object's kind cannot be read.
                       type: string
-              isSuperseded: &id020
+              presentChecks: &id020
+                description: The present state of each condition, if any has changed since a failure.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    type:
+                      description: The kind of the object.
+                      type: string
+                    name:
+                      description: The name of the object.
+                      type: string
+                    namespace:
+                      description: The namespace of the object.
+                      type: string
+                    state:
+                      description: The required state.
+                      type: string
+                    value:
+                      description: The required minimum.
+                      type: integer
+                      format: int64
+                    key:
+                      description: The key of a keyed object.
+                      type: string
+                    met:
+                      description: True if the condition is met.
+                      type: boolean
+                    message:
+                      description: The state of the object.
+                      type: string
+                    remedy:
+                      description: What to do if the object's kind cannot be read.
+                      type: string
+              isSuperseded: &id021
                 description: True if it has failed or cannot open, only because of superseded work.
                 type: boolean
-              supersededChecks: &id021
+              supersededChecks: &id022
                 description: The indexes of the checks that superseded work leaves unmet, separated by spaces.
                 type: string
-              waiters: &id022
+              waiters: &id023
                 description: The waiters.
                 type: array
                 items:
@@ -396,19 +433,23 @@ spec:
                     request:
                       description: The ID of the request.
                       type: string
-              counters: &id023
+              counters: &id024
                 description: Counters since the object was created or reset.
                 type: object
                 additionalProperties:
                   type: integer
                   format: int64
-              progress: &id024
+              progress: &id025
                 type: string
                 description: Conditions met of all conditions, such as 2/3.
-              conditionsHash: &id025
+              decidedAt: &id026
+                type: string
+                description: The time of the verdict, and of its checks.
+                format: date-time
+              conditionsHash: &id027
                 type: string
                 description: A hash of the conditions in force. No verdict is restored for others.
-              installation: &id026
+              installation: &id028
                 type: string
                 description: The ID of the cluster. No verdict is restored in another.
               keys:
@@ -501,13 +542,15 @@ spec:
                     isOutdated: *id017
                     reason: *id018
                     checks: *id019
-                    isSuperseded: *id020
-                    supersededChecks: *id021
-                    waiters: *id022
-                    counters: *id023
-                    progress: *id024
-                    conditionsHash: *id025
-                    installation: *id026
+                    presentChecks: *id020
+                    isSuperseded: *id021
+                    supersededChecks: *id022
+                    waiters: *id023
+                    counters: *id024
+                    progress: *id025
+                    decidedAt: *id026
+                    conditionsHash: *id027
+                    installation: *id028
               keysTotal:
                 type: integer
                 format: int64

@@ -228,12 +228,15 @@ def _met(status: GateStatus) -> str:
 
 
 def _gate_fields(status: GateStatus) -> Fields:
+    from konductor_core.gates.evaluate import present_state  # slow to import
+
     timeout = status.spec.timeout_ms
     return [
         ("Phase", f"{status.phase}, manually" if status.override else phase_of(status)),
         ("Conditions", f"{status.verdict}, without effect" if status.override else ""),
-        ("Met", _met(status)),
+        ("Met", _met(status) + (", of earlier conditions" if status.is_outdated else "")),
         ("Reason", status.reason or ""),
+        ("Now", present_state(status)),
         ("Waiting", str(status.waiting)),
         ("Timeout", "" if timeout is None else to_text(timeout)),
         ("Deadline", until(status, status.deadline_ms) if status.verdict == "Waiting" else ""),
@@ -255,8 +258,9 @@ def _gate_tables(status: GateStatus, out: Output) -> list[str]:
         (check.ref.relative_to(status.namespace), _wanted(check), "yes" if check.met else "no", check.message)
         for check in status.checks
     ] or [(str(each), _wanted(each), "-", "not evaluated yet") for each in status.spec.conditions]
+    state = "WHEN DECIDED" if status.decided_ms else "STANDS"
     return [
-        *listed(out, ["CONDITION", "WANTED", "MET", "STANDS"], rows, len(rows), "conditions"),
+        *listed(out, ["CONDITION", "WANTED", "MET", state], rows, len(rows), "conditions"),
         *listener_tables(status, status.waiters, status.waiting, out),
     ]
 

@@ -27,6 +27,7 @@ __all__ = [
     "is_news",
     "judge",
     "may_look",
+    "present_state",
     "reference_of",
     "references",
 ]
@@ -92,6 +93,14 @@ def is_news(status: GateStatus, verdict: Verdict) -> bool:
     """True if the verdict differs from the gate's status, or a waiter has requested an evaluation."""
     shown = (status.verdict, status.met, status.reason or "", status.checks)
     return status.asked_ms is not None or shown != (verdict.phase, verdict.met, verdict.reason, verdict.checks)
+
+
+def present_state(gate: GateStatus) -> str:
+    """Describe the conditions that are unmet now, or have become met since a gate failed. Empty without a change."""
+    met_then = {check.ref for check in gate.checks if check.met}
+    checks = [check for check in gate.present_checks if not check.met or check.ref not in met_then]
+    checks.sort(key=lambda check: check.met)
+    return _listed([f"{check.ref.relative_to(gate.namespace)}: {check.message}" for check in checks])
 
 
 def check_condition(condition: Condition, reference: ObjectRef, fact: Fact | None, home: str) -> tuple[Check, bool]:

@@ -339,6 +339,7 @@ _DERIVED: Final[dict[Kind, dict[str, Any]]] = {
     },
     Kind.GATE: {
         "progress": _shown("string", "Conditions met of all conditions, such as 2/3."),
+        "decidedAt": _shown("string", "The time of the verdict, and of its checks.") | {"format": "date-time"},
         "conditionsHash": _shown("string", "A hash of the conditions in force. No verdict is restored for others."),
         "installation": _shown("string", "The ID of the cluster. No verdict is restored in another."),
     },

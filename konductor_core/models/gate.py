@@ -449,6 +449,7 @@ class GateStatus(Status):
     columns: ClassVar[tuple[Column, ...]] = (
         Column("Met", ".status.progress"),
         Column("Phase", ".status.phase"),
+        Column("Decided", ".status.decidedAt", "date"),
     )
 
     phase: GatePhase = field(
@@ -486,7 +487,14 @@ class GateStatus(Status):
         default=None, metadata=text("The unmet conditions, or the reason of the failure.", sparse=True) | restored()
     )
     checks: tuple[Check, ...] = field(
-        default=(), metadata=items("The state of each condition.", Check) | restored(codec=json_list(Check))
+        default=(),
+        metadata=items("The state of each condition; once there is a verdict, the state at that time.", Check)
+        | restored(codec=json_list(Check)),
+    )
+    present_checks: tuple[Check, ...] = field(
+        default=(),
+        metadata=items("The present state of each condition, if any has changed since a failure.", Check, sparse=True)
+        | stored(codec=json_list(Check)),
     )
     is_superseded: bool = field(default=False, metadata=superseded_flag())
     superseded_checks: str = field(
@@ -504,6 +512,16 @@ class GateStatus(Status):
     counters: Mapping[str, int] = field(
         default_factory=dict, metadata=mapping("Counters since the object was created or reset.")
     )
+
+    @property
+    def decided_ms(self) -> int | None:
+        """The time of the verdict; None while there is none."""
+        return self.opened_ms or self.failed_ms
+
+    @property
+    def latest_checks(self) -> tuple[Check, ...]:
+        """The last known state of each condition. The conditions of an open gate are not followed."""
+        return self.present_checks or self.checks
 
     @property
     def unattended(self) -> bool:

@@ -1,5 +1,5 @@
-#!lua name=konductor_3fb8d302a3
-local LIBRARY = 'konductor_3fb8d302a3'
+#!lua name=konductor_39c9494991
+local LIBRARY = 'konductor_39c9494991'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -7787,7 +7787,7 @@ local INHERITED = lib[55]
 local FIELDS, records = lib[1], lib[2]
 local EVALUATION_REST = 1000
 local EVALUATION = {'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}
-local DECISION = {'opened', 'failed', 'outdated'}
+local DECISION = {'opened', 'failed', 'outdated', 'presentchecks'}
 local function deadline(object)
   local moment = is_whole(object) and 0 or number(object, 'deadline')
   return object.state.verdict == 'Waiting' and moment > 0 and moment or math.huge
@@ -8005,6 +8005,24 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
+local GATE = lib[219]
+local announce, set = lib[28], lib[37]
+local finish = lib[179]
+local latch_for = lib[192]
+operation('gate_recheck', GROWS, function()
+  local object = latch_for(nil, GATE)
+  local state = object.state
+  if state.verdict ~= 'Failed' or object.epoch ~= ARGV[1] or state.conditions ~= ARGV[2] then
+    finish(object)
+    return {'unchanged', -1}
+  end
+  set(object, 'presentchecks', ARGV[3]) -- `change` would count as a use of the key
+  finish(object)
+  announce(object)
+  return {'updated', -1}
+end)
+end
+do
 local GATE, advance, deadline, settle = lib[219], lib[220], lib[223], lib[226]
 local MAKES = lib[45]
 local answered, change, finish = lib[174], lib[177], lib[179]
@@ -8071,9 +8089,14 @@ operation('gate_wait', GROWS, function()
   end
   tell_progress(object, number(object, 'met'), number(object, 'total'), object.state.reason)
   finish(object)
+  local span = until_moment(deadline(object))
+  if code == 'open' then
+    span = open_for(object, 'opened')
+  elseif code == 'failed' then
+    span = math.max(0, NOW - number(object, 'failed'))
+  end
   return {
-    code, next_change, object.epoch, 1, number(object, 'met'), number(object, 'total'),
-    code == 'open' and open_for(object, 'opened') or until_moment(deadline(object)),
+    code, next_change, object.epoch, 1, number(object, 'met'), number(object, 'total'), span,
     object.state.reason or '', object.state.phase, unattended,
   }
 end)

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_3fb8d302a3"
+NAME: Final = "konductor_39c9494991"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -21,6 +21,7 @@ OPERATIONS: Final = (
     "gate_inherit",
     "gate_override",
     "gate_read",
+    "gate_recheck",
     "gate_reset",
     "gate_wait",
     "keys_read",

@@ -14,7 +14,7 @@ local EVALUATION_REST = 1000
 
 -- The fields that an evaluation leaves, and those that only a gate with a verdict has.
 local EVALUATION = {'met', 'checks', 'reason', 'evaluated', 'asked', 'superseded', 'supersededchecks'}
-local DECISION = {'opened', 'failed', 'outdated'}
+local DECISION = {'opened', 'failed', 'outdated', 'presentchecks'}
 
 -- The moment at which a gate fails if its conditions are still undecided, with or without a manual override.
 local function deadline(object)

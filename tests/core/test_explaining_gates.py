@@ -135,3 +135,29 @@ def test_conditions_without_an_evaluation_are_named_and_followed() -> None:
         "    h has held mutex/m for 1m; the lease expires in 4m, unless it is renewed",
         "  it needs job/j Complete: not evaluated yet",
     ]
+
+
+@pytest.mark.parametrize("then", ["Failed", "Stopped"])
+@pytest.mark.parametrize("now", ["Complete", "Running", "does not exist"])
+def test_a_failed_gate_is_explained_by_the_present_state_of_its_job(then, now):
+    failed = {"phase": "Failed", "verdict": "Failed", "failed_ms": NOW - 120_000, "reason": f"job/j: {then}"}
+    present = (check("Job", "j", "Complete", now, met=now == "Complete"),)
+    found = told("w", gate("g", check("Job", "j", "Complete", then), present_checks=present, **failed))
+    assert lines(found)[0].endswith(f"it failed 2m ago, and stays failed until a reset; now job/j: {now}")
+    (reset,) = (remedy for remedy in found.remedies if remedy.command == "koncli gate reset g -n etl")
+    assert ("are met now" in reset.text) == (now == "Complete")
+    assert not any("delete" in command or "rerun" in command for command in commands(found))
+
+
+@pytest.mark.parametrize(
+    "phase, more, sentence",
+    [
+        ("Open", {}, "it is open (decided 2m ago)"),
+        ("Open", {"is_outdated": True}, "it is open (decided 2m ago, under earlier conditions)"),
+        ("Failed", {"reason": "job/j: Failed"}, "it has failed: job/j: Failed (decided 2m ago)"),
+    ],
+)
+def test_a_verdict_is_told_with_its_age(phase, more, sentence):
+    times = {"opened_ms" if phase == "Open" else "failed_ms": NOW - 120_000}
+    found = told("w", gate("g", check("Job", "j", "Complete"), phase=phase, verdict=phase, **times, **more))
+    assert lines(found)[0].endswith(sentence)

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from konductor_core.errors import GateFailed
 from konductor_core.flows.maintenance.installation import inherit_objects
 from konductor_core.values.identity import Kind
 from tests.scripts.test_gate import JOB, gate
@@ -112,3 +113,12 @@ def test_the_timeout_starts_again_when_a_resource_adopts_the_gate(bench):
     bench.clock.advance(61_000)
     door.define([JOB], "1m", owner="cr/green")
     assert door.status().phase == "Waiting"
+
+
+def test_a_late_waiter_learns_the_age_of_a_failure_and_its_remedy(bench):
+    door = gate(bench, JOB)
+    look(bench.k, "g", migrate="Failed")
+    bench.clock.advance(3_600_000)
+    with pytest.raises(GateFailed, match=r"job/migrate: Failed \(decided 1h ago\)") as raised:
+        door.wait(timeout=0)
+    assert "koncli gate reset g" in raised.value.hint

@@ -30,6 +30,7 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "gate_inherit": (),
     "gate_override": ("r", "Open"),
     "gate_read": (9,),
+    "gate_recheck": ("7", "[]", "[]"),
     "gate_reset": ("r", "by a"),
     "gate_wait": ("r", "- a"),
     "keys_read": (9, 9, 0, 9, 9),

@@ -61,6 +61,7 @@ def view(state: State, ref: ObjectRef, keys: Sequence[Status]) -> dict[str, Any]
         "waiting": waiting,
         "parts_shown": () if is_keyed else _with_failures(status, _parts(status)),
         "conditions": status.checks if isinstance(status, GateStatus) else (),
+        "is_decided": isinstance(status, GateStatus) and status.verdict != "Waiting",
         "keys": [(each, phase_of(each), share_of(each)) for each in keys],
         "load": chart(status, events, state.graph) if isinstance(status, SemaphoreStatus) else None,
         "events": [(event, _facts(ref, event)) for event in reversed(events[-EVENTS_SHOWN:])],

@@ -147,16 +147,17 @@ def _conditions(state: State) -> Iterator[Use]:
     """Return the conditions of gates."""
     for status in state.scene.statuses:
         if isinstance(status, GateStatus):
-            for check in status.checks or unmet(status):
+            for check in status.latest_checks or unmet(status):
                 yield Use(check.ref.relative_to(state.namespace), status.ref.id, "opens")
 
 
 def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
     """Return the states of the present. A wait says more about a job than a lease or an arrival."""
     found = {
-        each.ref.relative_to(state.namespace): _condition_state(each)
+        each.ref.relative_to(state.namespace): _condition_state(each, status)
         for status in state.scene.statuses
-        for each in getattr(status, "checks", ())
+        if isinstance(status, GateStatus)
+        for each in status.latest_checks
     }
     found |= {each.ref.id: (share_of(each).text, phase_of(each)) for each in state.scene.statuses}
     missing = {job_of(each.shown) for status in state.scene.statuses for each in getattr(status, "missing", ())}
@@ -176,7 +177,7 @@ def _states(state: State, present: Iterable[Use], job_of: JobOf) -> States:
     return found
 
 
-def _condition_state(condition: Check) -> tuple[str, str]:
+def _condition_state(condition: Check, gate: GateStatus) -> tuple[str, str]:
     if condition.met:
-        return "met", "ready"
+        return "was met" if gate.verdict == "Open" else "met", "ready"
     return _SUPERSEDED if condition.is_superseded else ("not met", "waiting")

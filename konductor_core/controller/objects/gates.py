@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, cast
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.projection import Problem
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.flows.opening.gates import evaluate, in_run
+from konductor_core.flows.opening.gates import evaluate, in_run, recheck
 from konductor_core.flows.reading.snapshots import read_keys
 from konductor_core.gates import evaluate as gates
 from konductor_core.gates.cycles import CycleSearch
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.objects.fact_reader import FactReader
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.view import View
+    from konductor_core.gates.facts import Fact
     from konductor_core.models import GateSpec
     from konductor_core.models.objects import Status
 
@@ -68,9 +69,9 @@ class GateController:
         if key.kind == Kind.GATE:
             named = gates.references(status.spec, key.namespace) if isinstance(status, GateStatus) else ()
             self._set_targets(key, tuple(dict.fromkeys(target.parent for target in named)))
-            is_decided = not isinstance(status, GateStatus) or (status.verdict != "Waiting" and not status.spec.keyed)
-            self._facts.watch(key, () if is_decided else named)
-            if is_decided:
+            is_over = not isinstance(status, GateStatus) or not (_is_followed(status) or status.spec.keyed)
+            self._facts.watch(key, () if is_over else named)
+            if is_over:
                 self._reported.pop(key, None)
             if status is None:
                 self._queue.forget(key)
@@ -133,10 +134,27 @@ class GateController:
             self._set_targets(gate, ())
             self._queue.forget(gate)
         elif status.spec.keyed:
-            for key in (await self._store.run(read_keys(keys_of(gate), KEYS_EVALUATED, KEYS_EVALUATED))).statuses:
-                await self._evaluate(cast("GateStatus", key))
+            listed = await self._store.run(read_keys(keys_of(gate), KEYS_EVALUATED, KEYS_EVALUATED))
+            keys = cast("tuple[GateStatus, ...]", listed.statuses)
+            for key in keys:
+                await self._evaluate(key)
+            await self._recheck(keys)
         else:
             await self._evaluate(status)
+            await self._recheck((status,))
+
+    async def _recheck(self, statuses: tuple[GateStatus, ...]) -> None:
+        """Store the present state of the conditions of a failed gate, or of the failed keys of one gate."""
+        facts: dict[ObjectRef, Fact] = {}
+        read: set[ObjectRef] = set()  # a failed Job costs a call of the API, so the keys share what is read
+        for status in statuses:
+            if status.verdict == "Failed" and _is_followed(status):
+                spec = await self._store.run(in_run(status))
+                targets = set(gates.references(spec, status.namespace))
+                facts |= await self._facts.read(targets - read, status.namespace, fresh=False)
+                read |= targets
+                present = gates.judge(spec, status.namespace, facts)
+                await self._store.run(recheck(keys_of(status.ref), status, present.checks))
 
     async def _evaluate(self, status: GateStatus) -> None:
         if status.verdict != "Waiting":
@@ -168,3 +186,8 @@ class GateController:
         namespace = status.namespace
         facts = await self._facts.read(gates.references(spec, namespace), namespace, fresh=fresh)
         return gates.judge(spec, namespace, facts, status.checks)
+
+
+def _is_followed(gate: GateStatus) -> bool:
+    """Tell if the conditions of a gate still matter: for its verdict, or for the repair of its failure."""
+    return gate.verdict == "Waiting" or (gate.verdict == "Failed" and not gate.is_superseded)

@@ -9,6 +9,7 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.gates.evaluate import present_state
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.crd_schema import LEFT_OUT
 from konductor_core.models.gate import GateStatus
@@ -50,7 +51,7 @@ _LISTS: Final = {
 """Lists that may be cut, with the field that has their full length."""
 
 
-_NOT_OF_KEYS: Final = frozenset({"counters", "renewals", "expires", "waiters", "listeners"})
+_NOT_OF_KEYS: Final = frozenset({"counters", "renewals", "expires", "waiters", "listeners", "presentChecks"})
 """Fields that the keys listed in a status do not have: they change often, and are not restored."""
 
 
@@ -150,6 +151,8 @@ def _document(status: Status, before: Mapping[str, Any], room: int) -> dict[str,
         document["progress"] = f"{status.arrived}/{status.spec.expected}"
     if isinstance(status, GateStatus):
         document["progress"] = f"{status.met}/{status.total}"
+        if status.decided_ms:
+            document["decidedAt"] = rfc3339(status.decided_ms)
     if isinstance(status, LeaseStatus) and "expires" in document:
         document["expires"] = _shown_expiry(document, before, rfc3339(status.now_ms))
     if "holders" in document:
@@ -263,6 +266,15 @@ def _participant_failed(status: BarrierStatus | WaitGroupStatus) -> list[_Condit
 
 def _gate_conditions(status: GateStatus) -> list[_Condition]:
     met = f"{status.met} of {status.total} conditions are met."
+    failure = status.reason
+    if status.decided_ms:
+        decided = f"Decided at {rfc3339(status.decided_ms)}"
+        if status.is_outdated:
+            decided += f" for key {status.key}, under earlier conditions"
+        met = f"{decided}: {status.met} of {status.total} conditions were met."
+        failure = f"{decided}: {status.reason}."
+        if present := present_state(status):
+            failure += f" Now {present}. To judge it anew: koncli gate reset {status.ref.target} -n {status.namespace}"
     override = f"Manual override: {status.override}. {met}" if status.override else ""
     opened, failed = status.phase == "Open", status.phase == "Failed"
     return [
@@ -276,7 +288,7 @@ def _gate_conditions(status: GateStatus) -> list[_Condition]:
             "Failed",
             holds=failed,
             reason="Failed" if failed else "InTime",
-            message=(status.reason if failed else None) or "Its conditions can still come true.",
+            message=(failure if failed else None) or "Its conditions can still come true.",
         ),
     ]
 

@@ -616,6 +616,6 @@ def is_lock(kind: str) -> bool:
 
 def unmet(gate: GateStatus) -> list[Check]:
     """Return the unmet conditions of a gate in their order; all of them if they were never evaluated."""
-    if gate.checks:
-        return [check for check in gate.checks if not check.met]
+    if gate.latest_checks:
+        return [check for check in gate.latest_checks if not check.met]
     return [replace(check, message="not evaluated yet") for check in judge(gate.spec, gate.namespace, {}).checks]

@@ -152,8 +152,14 @@ def recovery(graph: WaitGraph, failed: Sequence[FailedWork], statuses: Iterable[
     """Return the step that follows the repair of a cause, if Jobs or objects have failed because of it."""
     if failed:
         return [_rerun(graph, failed[0])]
-    refs = [status.ref for status in statuses if status.phase == "Failed"]
-    return [Remedy(f"once the cause is fixed, let {ref.id} wait again", _reopen_command(ref)) for ref in refs[:2]]
+    return [_reopening(status) for status in statuses if status.phase == "Failed"][:2]
+
+
+def _reopening(status: Status) -> Remedy:
+    ref = status.ref
+    if isinstance(status, GateStatus) and status.present_checks and not unmet(status):
+        return Remedy(f"reset {ref.id}, whose conditions are met now", _reopen_command(ref))
+    return Remedy(f"once the cause is fixed, let {ref.id} wait again", _reopen_command(ref))
 
 
 def ending_waits(graph: WaitGraph, stranded: Sequence[Node]) -> Iterator[Remedy]:
@@ -455,6 +461,8 @@ def _of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
             yield Remedy(f"see why {target.id} is not {condition.state}", _describe(target), "inspect")
             for failure in failures(graph.statuses.get(target))[:1] if state == "Failed" else ():
                 yield _rerun(graph, FailedWork(target, failure.shown, failure))
+    if gate.phase == "Failed" and gate.present_checks and not failed:
+        yield _reopening(gate)
     if gate.override == "Closed":
         yield Remedy("let its conditions decide again", _koncli(gate.ref, "auto"))
     if gate.total:

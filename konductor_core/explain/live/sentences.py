@@ -8,6 +8,7 @@ from konductor_core.explain.live.caps import cap_of, terms
 from konductor_core.explain.live.graph import is_lock, is_superseded, unmet
 from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import printable
+from konductor_core.gates.evaluate import present_state
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import AMOUNTS, WORKLOADS, GateStatus
@@ -344,7 +345,7 @@ def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911,
             return "does not exist yet"
         case BarrierStatus() | WaitGroupStatus() | GateStatus() if is_superseded(status):
             return "is superseded" + (f": {status.reason}" if status.phase == "Failed" else "")
-        case BarrierStatus(phase="Failed") | WaitGroupStatus(phase="Failed") | GateStatus(phase="Failed"):
+        case BarrierStatus(phase="Failed") | WaitGroupStatus(phase="Failed"):
             return f"has failed: {status.reason}"
         case BarrierStatus(phase="Open"):
             return f"is open: {status.arrived} of {status.spec.needed} needed have arrived"
@@ -354,8 +355,10 @@ def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911,
             return f"is done: none of {counted(status.added, 'member')} is left"
         case GateStatus(override="Closed"):
             return "is closed manually"
-        case GateStatus(phase="Open"):
-            return "is open" + (", opened manually" if status.override else "")
+        case GateStatus(override="Open"):
+            return "is open, opened manually"
+        case GateStatus(phase="Open" | "Failed"):
+            return _verdict(status)
         case GateStatus(total=0):
             return "has no conditions, so it can only be opened manually"
         case OnceStatus():
@@ -367,6 +370,20 @@ def _predicate(graph: WaitGraph, ref: ObjectRef) -> str:  # noqa: C901, PLR0911,
         case PermitStatus():
             return f"is {_spaced(status.phase)}"
     return ""
+
+
+def _verdict(gate: GateStatus) -> str:
+    """Describe the verdict of a gate with its age. The reason of a failure gives way to a newer state."""
+    verdict = "is open" if gate.phase == "Open" else f"has failed: {gate.reason}"
+    if gate.decided_ms is None:
+        return verdict
+    when = f"{about(max(0, gate.now_ms - gate.decided_ms))} ago"
+    if gate.is_outdated:
+        when += ", under earlier conditions"
+    if present := present_state(gate):
+        ended = "timed out" if gate.failed_ms == gate.deadline_ms else "failed"
+        return f"{ended} {when}, and stays failed until a reset; now {present}"
+    return f"{verdict} (decided {when})"
 
 
 def _progress(status: Status | None, *, with_deadline: bool) -> str:

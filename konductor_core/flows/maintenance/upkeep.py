@@ -14,7 +14,7 @@ from konductor_core.models.storing import Record, compact
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values.durations import WAITER_TTL
+from konductor_core.values.durations import WAITER_TTL, rfc3339
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -217,8 +217,10 @@ def latch(keys: ObjectKeys) -> Flow[Latch | None]:
         phase, cycle, done, reason = yield Command(("HMGET", keys.meta, "phase", "lastcycle", "done", "reason"))
         shown = {"Done": "Open", "Idle": "Waiting"}.get(phase, phase)
         return Latch(shown, int(cycle or 0), int(done or 0), reason or "", cyclic=True) if phase else None
-    row = yield Command(("HMGET", keys.meta, "phase", "lastcycle", "opened", "reason", "cyclic"))
-    phase, cycle, opened, reason, cyclic = row
+    row = yield Command(("HMGET", keys.meta, "phase", "lastcycle", "opened", "reason", "cyclic", "failed"))
+    phase, cycle, opened, reason, cyclic, failed = row
+    if keys.kind is Kind.GATE and failed:  # the reason describes other objects, which may have changed since
+        reason = f"{reason} (decided at {rfc3339(int(failed))})"
     return Latch(phase, int(cycle or 0), int(opened or 0), reason or "", cyclic == "1") if phase else None
 
 

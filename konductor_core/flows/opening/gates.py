@@ -12,21 +12,24 @@ from konductor_core.flows.protocol.steps import REPORTED, Call, Flow
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values.durations import UNATTENDED_AFTER, about
+from konductor_core.values.durations import SECOND, UNATTENDED_AFTER, about
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from konductor_core.flows.opening.latches import LatchState
     from konductor_core.flows.protocol.objects import Defined
     from konductor_core.gates.evaluate import Verdict
-    from konductor_core.models import GateSpec, GateStatus
-__all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "targets", "wait"]
+    from konductor_core.models import Check, GateSpec, GateStatus
+__all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "recheck", "targets", "wait"]
 
 EVALUATE: Final = FUNCTIONS["gate_evaluate"]
 OVERRIDE: Final = FUNCTIONS["gate_override"]
+
+OLD_FAILURE: Final = 5 * SECOND
+"""The age from which the reason of a failure may no longer be the present state."""
 
 
 OPENING: Final = frozenset(kind for kind in Kind if kind.opens)
@@ -66,7 +69,6 @@ class _Wait(Wait[Passed]):
     """A wait until a gate is open."""
 
     function: ClassVar[str] = FUNCTIONS["gate_wait"]
-    failure = GateFailed
 
     def arguments(self, _cycle: int) -> tuple[str | int, ...]:
         return (self.request,)
@@ -87,6 +89,11 @@ class _Wait(Wait[Passed]):
 
     def result(self, state: LatchState) -> Passed:
         return Passed(state.current, state.target, state.epoch, state.open_ms)
+
+    def _failed(self, state: LatchState) -> GateFailed:
+        age = f" (decided {about(state.failed_for_ms)} ago)" if state.failed_for_ms >= OLD_FAILURE else ""
+        hint = f"once the cause is fixed: koncli gate reset {self.keys.target}"
+        return GateFailed(f"{self.keys.id} has failed: {state.note}{age}", hint=hint)
 
 
 def targets(spec: GateSpec, namespace: str) -> list[ObjectRef]:
@@ -170,6 +177,18 @@ def evaluate(keys: ObjectKeys, epoch: str, spec: GateSpec, verdict: Verdict) -> 
     args = (epoch, conditions, verdict.phase, verdict.met, verdict.reason, checks, superseded, indexes)
     answer = yield Call(EVALUATE, keys.meta, args)
     return bool(answer.reply[0] == Code.UPDATED)
+
+
+def recheck(keys: ObjectKeys, status: GateStatus, checks: Sequence[Check]) -> Flow[None]:
+    """Store the present state of a failed gate's conditions, unless the gate shows that state already."""
+    from konductor_core.models.storing import compact, encode_spec
+
+    present = [check.to_dict() for check in checks]
+    if present == [check.to_dict() for check in status.checks]:
+        present = []
+    if present != [check.to_dict() for check in status.present_checks]:
+        args = (status.epoch, encode_spec(status.spec)["conditions"], compact(present))
+        yield Call(FUNCTIONS["gate_recheck"], keys.meta, args)
 
 
 def wait(keys: ObjectKeys, timeout_ms: int | None, *, must_exist: bool = False, who: str = "") -> Flow[Passed]:

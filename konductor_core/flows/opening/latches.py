@@ -70,6 +70,8 @@ class LatchState(NamedTuple):
     """Only in the reply for a gate: its phase, and 1 if its conditions are not evaluated."""
     open_ms: int = 0
     """The time since it opened, if it was open already."""
+    failed_for_ms: int = 0
+    """The time since a gate failed, if it had failed already."""
 
 
 def since(open_ms: int) -> str:
@@ -89,7 +91,9 @@ class Reply(NamedTuple):
         """Read `code next_change_ms epoch cycle count target deadline_ms|open_for_ms note …`."""
         code, next_change_ms, epoch, cycle, count, target, ms, note, *details = reply
         open_ms = max(0, ms) if code == Code.OPEN else 0
-        return cls(code, next_change_ms, LatchState(epoch, cycle, count, target, note, tuple(details), open_ms))
+        failed_for_ms = max(0, ms) if code == Code.FAILED else 0
+        state = LatchState(epoch, cycle, count, target, note, tuple(details), open_ms, failed_for_ms)
+        return cls(code, next_change_ms, state)
 
 
 class Message(NamedTuple):

@@ -209,6 +209,10 @@ def _of_latch(keys: ObjectKeys, reply: dict[str, Any], meta: dict[str, str]) -> 
     if meta["phase"] not in {"Waiting", "Failed"}:
         values["is_superseded"] = False
     if keys.kind is Kind.GATE:
+        if meta["verdict"] == "Waiting":  # a reset by an earlier release leaves these fields behind
+            values["is_outdated"] = False
+        if meta["verdict"] != "Failed":
+            values["present_checks"] = ()
         if indexes := meta.get("supersededchecks", "").split():
             checks = enumerate(json.loads(meta.get("checks") or "[]"))
             values["checks"] = tuple(Check(**check, is_superseded=str(index) in indexes) for index, check in checks)

@@ -6,8 +6,11 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+import pytest
+
+from koncli.output.views import view_of
 from konductor_core.controller.watches.view import GateSubject
-from konductor_core.errors import WaitTimeout
+from konductor_core.errors import GateFailed, WaitTimeout
 from konductor_core.gates.facts import Fact
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.controller.emulation import pods, workloads
@@ -99,7 +102,9 @@ async def test_an_impossible_condition_fails_the_gate_and_the_gates_that_wait_fo
         await stage.shown("g", G, phase="Failed", reason="job/j: Failed, 0/1 completions")
         await stage.shown("last", G, phase="Failed", reason="gate/g: Failed, 0/2 met")
         failed = stage.api.condition(G, "g", "Failed")
-        assert (failed["status"], failed["message"]) == ("True", "job/j: Failed, 0/1 completions")
+        decided = stage.api.status(G, "g")["decidedAt"]
+        assert failed["status"] == "True"
+        assert failed["message"] == f"Decided at {decided}: job/j: Failed, 0/1 completions."
         await eventually(lambda: stage.api.events("g"), "there is an Event")
         (event,) = stage.api.events("g")
         assert (event["reason"], event["type"]) == ("Failed", "Warning")
@@ -265,3 +270,23 @@ async def test_a_pause_does_not_hide_whether_a_lock_is_held(any_server: Server) 
         await says(stage, "g", "Locked and paused", "Unlocked and paused", "Available and paused")
         await held.release()
         await stage.shown("g", G, phase="Open")
+
+
+@pytest.mark.parametrize("key", [None, "v1"])
+async def test_a_failed_gate_keeps_its_verdict_and_shows_that_its_job_has_since_succeeded(any_server, key):
+    async with Stage(any_server.url) as stage, stage.controller():
+        door = stage.konductor.gate("g", key=key)
+        await workloads.job(stage, "j", "Failed")
+        await gate(stage, "g", on("Job/j"), keyed=bool(key))
+        with pytest.raises(GateFailed):
+            await door.wait(timeout=PATIENCE)
+        await stage.shown("g", G, phase="Failed")
+        failed_at = stage.api.status(G, "g")["decidedAt"]
+        await workloads.remove_job(stage, "j")
+        await workloads.job(stage, "j", "Complete")
+        await eventually(lambda: "Now job/j: Complete" in stage.api.condition(G, "g", "Failed")["message"], "it shows")
+        await stage.shown("g", G, phase="Failed", decidedAt=failed_at, progress="0/1")
+        assert dict(view_of(G).fields(await door.status()))["Now"] == "job/j: Complete, 1/1 completions"
+        await door.reset()
+        await stage.shown("g", G, phase="Open")
+        assert "presentChecks" not in stage.api.status(G, "g")
