@@ -72,6 +72,7 @@
 --@include permit_pause
 --@include permit_resume
 --@include permit_import
+--@include permit_keep
 
 --@include lib/once
 --@include once_complete
@@ -124,3 +125,4 @@
 --@include gate_inherit
 
 --@include keys_read
+--@include latch_keep

@@ -40,6 +40,7 @@ from konductor_core.controller.pods.holds import Holds
 from konductor_core.controller.pods.lease_audit import LeaseAudit
 from konductor_core.controller.pods.long_waits import LongWaits
 from konductor_core.controller.pods.lost_leases import LostLeases
+from konductor_core.controller.pods.named_keys import NamedKeys
 from konductor_core.controller.pods.obstacles.idle_work import IdleReports
 from konductor_core.controller.pods.obstacles.reports import Obstacles
 from konductor_core.controller.pods.pod_failures import PodFailures
@@ -165,6 +166,7 @@ class Controller:
         self.lease_audit = LeaseAudit(view, store, self.lost_leases)
         self.obstacles = Obstacles(view, api, store, notices, self.stalls, nodes=self._nodes)
         self.idle_reports = IdleReports(view, self.ledger.living, store)
+        self.named_keys = NamedKeys(view, store)
         self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
         self.functions = FunctionLoader(self._redis, store, view)
         self._compose_tenants()
@@ -264,6 +266,7 @@ class Controller:
                         self.holds,
                         self.stop_requests,
                         self.lease_audit,
+                        self.named_keys,
                     ),
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))
@@ -344,7 +347,7 @@ class Controller:
             self.lost_leases.note(key, status)
             return
         for part in (
-            *(self.metrics, self.reclaim, self.lost_leases),
+            *(self.metrics, self.reclaim, self.lost_leases, self.named_keys),
             *(self.scheduling_gates, self.gates, self.object_limit),
         ):
             part.note(key, status)

@@ -1,5 +1,5 @@
-#!lua name=konductor_39c9494991
-local LIBRARY = 'konductor_39c9494991'
+#!lua name=konductor_2245dd7a22
+local LIBRARY = 'konductor_2245dd7a22'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -6084,6 +6084,17 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
+local finish = lib[162]
+local MENTIONS = lib[46]
+local object_for = lib[97]
+operation('permit_keep', FREES, function()
+  local object = object_for(MENTIONS)
+  object.used = true
+  finish()
+  return {object.epoch and 'updated' or 'absent', -1}
+end)
+end
+do
 local lease_key = lib[15]
 local return_lease = lib[100]
 local forget_waiter = lib[119]
@@ -8195,5 +8206,21 @@ operation('keys_read', FREES, function()
   reply[4], reply[5] = key_lists.counts(parent)
   reply[7] = rank
   return reply
+end)
+end
+do
+local BARRIER = lib[201]
+local GATE = lib[219]
+local MENTIONS = lib[46]
+local finish = lib[179]
+local latch_for = lib[192]
+local id_of = lib[12]
+local WAITGROUP = lib[212]
+local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
+operation('latch_keep', FREES, function()
+  local object = latch_for(MENTIONS, KINDS[string.match(id_of(KEY), '^%a+')])
+  object.used = true
+  finish(object)
+  return {object.epoch and 'updated' or 'absent', -1}
 end)
 end

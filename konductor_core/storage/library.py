@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_39c9494991"
+NAME: Final = "konductor_2245dd7a22"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -29,6 +29,7 @@ OPERATIONS: Final = (
     "latch_expect",
     "latch_fail",
     "latch_hold",
+    "latch_keep",
     "latch_leave",
     "latch_reopen",
     "latch_repeat",
@@ -43,6 +44,7 @@ OPERATIONS: Final = (
     "permit_hold",
     "permit_hold_record",
     "permit_import",
+    "permit_keep",
     "permit_lost",
     "permit_pause",
     "permit_read",

@@ -18,7 +18,7 @@ from konductor_core.errors import (
     WouldBlock,
 )
 from konductor_core.flows.acquisition.permits import AcquireRequest
-from konductor_core.flows.maintenance.upkeep import changed
+from konductor_core.flows.maintenance.upkeep import changed, keep_key
 from konductor_core.flows.reading import snapshots
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.storage.reply_codes import Code
@@ -498,3 +498,26 @@ def test_the_timeout_of_a_keyed_object_is_that_of_each_key_alone(bench, kind, sp
     bench.clock.advance(11_000)
     status = bench.k.driver.run(snapshots.glance(bench.keys("x", Kind.parse(kind))))
     assert (status.phase, status.deadline_ms, status.next_change_ms) == ("Waiting", None, -1)
+
+
+@pytest.mark.parametrize("kind", [kind for kind in Kind if kind.opens])
+def test_keeping_a_key_prolongs_it_and_makes_none(bench, kind):
+    handle = getattr(bench.k, kind.key)
+    handle("x").define(*{Kind.BARRIER: [1], Kind.GATE: [[]]}.get(kind, []), keyed=True, key_ttl="1m")
+    key, meta = handle("x", key="a"), f"{bench.keys('x', kind).meta}/a"
+    bench.k.driver.run(keep_key(key._keys))
+    assert not bench.client.exists(meta)
+    {
+        Kind.BARRIER: lambda: key.arrive("one"),
+        Kind.GATE: lambda: key.open(),  # noqa: PLW0108 - only a gate has the method
+        Kind.ONCE: lambda: key.begin(ttl="10s").complete(),
+        Kind.WAITGROUP: lambda: (key.add("one"), key.done("one")),
+    }[kind]()
+    parts = set(bench.client.keys(f"{meta}*")) - set(bench.client.keys(f"{meta}:did:*"))
+    for _ in range(4):
+        bench.clock.advance(40_000)
+        bench.k.driver.run(keep_key(key._keys))
+    assert key.status().phase in {"Open", "Done"}
+    assert bench.client.exists(*parts) == len(parts)
+    bench.clock.advance(80_000)
+    assert not bench.client.exists(*parts)

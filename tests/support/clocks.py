@@ -41,7 +41,8 @@ local moment_scores = {
 }
 local moment_fields = {
   'calm', 'watched', 'created', 'deadline', 'opened', 'failed', 'progress', 'since', 'aged', 'look', 'probed',
-  'evaluated', 'revised', 'moved', 'asked', 'offered', 'guarded', 'told', 'resumes', 'wanted', 'oldest', 'overdue',
+  'evaluated', 'asked', 'offered', 'guarded', 'told', 'resumes', 'wanted', 'oldest', 'overdue',
+  'revised', 'moved', 'kept',
 }
 
 for _, key in ipairs(redis.call('KEYS', 'konductor:*')) do

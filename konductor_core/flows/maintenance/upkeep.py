@@ -45,6 +45,7 @@ __all__ = [
     "has_arrived",
     "has_awaited",
     "is_marked",
+    "keep_key",
     "latch",
     "lease_of",
     "list_namespace",
@@ -186,6 +187,11 @@ def epoch_of(keys: ObjectKeys) -> Flow[Epoch | None]:
     """Return the current epoch of an object, or None if it does not exist."""
     epoch, created, owner, key_ttl = yield Command(("HMGET", keys.meta, "epoch", "created", "owner", "keyttl"))
     return Epoch(epoch, int(created), owner, int(key_ttl or 0)) if epoch else None
+
+
+def keep_key(keys: ObjectKeys) -> Flow[None]:
+    """Let a key of a kind that opens last for another keyTTL, if the key exists."""
+    yield Call(FUNCTIONS["permit_keep" if keys.kind is Kind.ONCE else "latch_keep"], keys.meta, ())
 
 
 class Latch(NamedTuple):

@@ -1,0 +1,106 @@
+"""Keeps the keys that pods name from expiring, until those pods have ended.
+
+A pod that has passed its wait does not use the key again. But the pod that replaces it a week later needs the same key.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.work_queue import object_queue
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.opening.gates import OPENING
+from konductor_core.gates.evaluate import may_look, reference_of
+from konductor_core.values.holds import HoldEnd
+
+if TYPE_CHECKING:
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.models.objects import Status
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["NamedKeys", "keys_named_by"]
+
+RENEWALS: Final = 4
+"""Renewals within one keyTTL. So a key of a minute outlasts 45 s without a leader."""
+
+
+def keys_named_by(pod: Pod | None) -> set[ObjectRef]:
+    """Return the keys that a pod names, of the kinds that open. A run stands for a key, also of an unkeyed object."""
+    if pod is None or pod.ended:
+        return set()
+    wanted, namespace = pod.wanted, pod.key.namespace
+    refs = [target.ref(namespace) for target in (*wanted.waits, *wanted.arrives)]
+    refs += [reference_of(condition, namespace) for condition in wanted.conditions]
+    if end := HoldEnd.of(wanted.hold_until, namespace):
+        refs.append(end.ref)
+    keys = {ref._replace(key=ref.key or wanted.run) for ref in refs if ref.kind in OPENING}
+    return {ref for ref in keys if ref.key}
+
+
+class NamedKeys:
+    """Renews each key at the same rate, however many pods name it. `note` needs every snapshot of an object."""
+
+    def __init__(self, view: View, store: Store) -> None:
+        self._view = view
+        self._store = store
+        self._pods: dict[ObjectRef, Counter[str]] = {}
+        """For each key, the number of pods that name it, by their namespace."""
+        self._ttls: dict[ObjectRef, int] = {}
+        """The last known keyTTL of each keyed object, in ms."""
+        self._queue = object_queue(self._renew, workers=2)
+
+    async def run(self) -> None:
+        """Renew until cancelled."""
+        for key, pod in self._view.pods.items.items():
+            self._pod_changed(key, None, pod)
+        self._view.pods.listeners.append(self._pod_changed)
+        try:
+            await self._queue.run()
+        finally:
+            self._view.pods.listeners.remove(self._pod_changed)
+            self._pods.clear()
+
+    def note(self, ref: ObjectRef, status: Status | None) -> None:
+        """Renew the keys of an object that is new or has another keyTTL: their next renewal may be too late."""
+        ttl_ms = status.spec.key_ttl_ms if status else None
+        if ttl_ms is None:
+            self._ttls.pop(ref, None)
+        elif self._ttls.get(ref) != ttl_ms:
+            self._ttls[ref] = ttl_ms
+            for key in self._pods:
+                if key.name == ref.name and key.parent == ref:
+                    self._queue.add(key)
+
+    def _pod_changed(self, pod: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        former, present = keys_named_by(before), keys_named_by(after)
+        for key in present - former:
+            counts = self._pods.setdefault(key, Counter())
+            counts[pod.namespace] += 1
+            if counts[pod.namespace] == 1:
+                self._queue.add(key)
+        for key in former - present:
+            self._pods[key][pod.namespace] -= 1
+            if not self._pods[key][pod.namespace]:
+                self._queue.add(key)  # the keyTTL counts from the end of the last pod
+
+    async def _renew(self, key: ObjectRef) -> float | None:
+        """Renew a key; return the seconds until its next renewal, or None."""
+        parent = await self._store.run(upkeep.epoch_of(keys_of(key.parent)))
+        ttl_ms = parent.key_ttl_ms if parent else 0
+        if not ttl_ms:
+            self._ttls.pop(key.parent, None)  # so that `note` resumes after a restore
+        elif any(self._may_name(key, home) for home in self._pods.get(key, ())):
+            await self._store.run(upkeep.keep_key(keys_of(key)))
+        if remaining := +self._pods.pop(key, Counter()):
+            self._pods[key] = remaining
+            return ttl_ms / 1000 / RENEWALS if ttl_ms else None
+        self._queue.forget(key)
+        return None
+
+    def _may_name(self, key: ObjectRef, home: str) -> bool:
+        """Tell if pods of the namespace `home` may keep a key. Uninvited ones must not fill another team's quota."""
+        namespace = self._view.namespaces.items.get(key.namespace)
+        return key.namespace == home or (namespace is not None and may_look(namespace.gates_from, home))
