@@ -43,6 +43,7 @@ from konductor_core.controller.pods.lost_leases import LostLeases
 from konductor_core.controller.pods.named_keys import NamedKeys
 from konductor_core.controller.pods.obstacles.idle_work import IdleReports
 from konductor_core.controller.pods.obstacles.reports import Obstacles
+from konductor_core.controller.pods.open_barriers import OpenBarriers
 from konductor_core.controller.pods.pod_failures import PodFailures
 from konductor_core.controller.pods.pod_origins import PodOrigins
 from konductor_core.controller.pods.pod_watch import PodWatch
@@ -167,6 +168,7 @@ class Controller:
         self.obstacles = Obstacles(view, api, store, notices, self.stalls, nodes=self._nodes)
         self.idle_reports = IdleReports(view, self.ledger.living, store)
         self.named_keys = NamedKeys(view, store)
+        self.open_barriers = OpenBarriers(view, self.ledger.living, api, store, notices)
         self.redis_tls = RedisTls(view, api, store, self.redis_users.fleet, settings)
         self.functions = FunctionLoader(self._redis, store, view)
         self._compose_tenants()
@@ -267,6 +269,7 @@ class Controller:
                         self.stop_requests,
                         self.lease_audit,
                         self.named_keys,
+                        self.open_barriers,
                     ),
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))

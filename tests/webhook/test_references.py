@@ -212,3 +212,28 @@ async def test_the_added_volume_does_not_keep_the_autoscaler_from_moving_a_pod(g
         found = applied(sent, await served.ask("/mutate", review(sent)))
         assert "patch" not in await served.ask("/mutate", review(found))
     assert found["metadata"]["annotations"][name] == expected
+
+
+async def test_a_new_job_and_a_cron_job_are_warned_of_a_barrier_that_is_still_open() -> None:
+    api, opened = api_with(), {"phase": "Open", "arrived": 1, "openedAt": "2026-01-01T00:00:00Z"}
+    barriers = _resource("barrier")
+    api.objects[barriers, "etl", "b"] = {"spec": {"expected": 1}, "status": opened}
+    keys = {"keys": [{**opened, "key": "v1"}]}
+    api.objects[barriers, "etl", "k"] = {"spec": {"expected": 1, "keyed": True}, "status": opened | keys}
+    async with webhook(api) as served:
+
+        async def said(kind: str, barrier: str, run: str, **more: Any) -> str:
+            spec: dict[str, Any] = {"template": pod({"arrive-barrier": barrier, "run": run})}
+            if kind == "CronJob":
+                spec = {"schedule": "@daily", "jobTemplate": {"spec": spec}}
+            workload = {"metadata": {"name": "load", "creationTimestamp": "2026-01-02T00:00:00Z"}, "spec": spec}
+            response = await served.ask("/validate", review(workload, kind=("batch", kind), **more))
+            assert response["allowed"]
+            return "".join(response.get("warnings", []))
+
+        assert "koncli barrier reset b -n etl" in await said("Job", "b", "v2")
+        assert "koncli barrier reset k/v1 -n etl" in await said("Job", "k", "v1")
+        assert "use a keyed barrier" in await said("CronJob", "b", "$(scheduled:%Y)")
+        assert not await said("Job", "k", "v2")
+        assert not await said("Job", "b", "v1", operation="UPDATE")
+        assert not await said("CronJob", "k", "$(scheduled:%Y)")

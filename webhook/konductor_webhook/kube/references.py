@@ -19,6 +19,7 @@ from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
 from konductor_webhook.injection.limits import Limits, limits_of
 from konductor_webhook.kube.cluster import ApiError
+from konductor_webhook.kube.open_barriers import open_barrier_warnings
 from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvited
 from konductor_webhook.validation.templates import retries_if_superseded
 
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from konductor_core.pods.coordination import Coordination
     from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster
+    from konductor_webhook.review import Request
 
 __all__ = ["NamespaceLimits", "Objects"]
 
@@ -93,6 +95,10 @@ class Objects:
                 flaw = BarrierSpec.from_dict(document.get("spec")).flaw_for_holds(end.ref.key)
         if flaw:
             raise InvalidInput(f"annotation {Annotation.HOLD_UNTIL}: {end.ref.parent.id} {flaw}")
+
+    async def open_barriers(self, request: Request) -> list[str]:
+        """Return a warning for each barrier of a new Job that an earlier run has left open."""
+        return await open_barrier_warnings(self._cluster, request)
 
     async def _existing(self, refs: list[ObjectRef]) -> set[ObjectRef]:
         documents = await asyncio.gather(*map(self._cluster.object, refs))

@@ -199,7 +199,10 @@ class Server:
             return Verdict(warnings=warnings)
         verdict = validate(request, await self._defaults_in(request))
         if self.objects is not None and verdict.refusal is None and request.kind in TEMPLATES:
-            return await self._with_references(self.objects, request, verdict)
+            verdict, still_open = await asyncio.gather(
+                self._with_references(self.objects, request, verdict), self.objects.open_barriers(request)
+            )
+            return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {each}" for each in still_open)))
         if self.gates is None or verdict.refusal is not None or (search := gate_search(request)) is None:
             return verdict
         try:

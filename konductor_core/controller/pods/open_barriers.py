@@ -1,0 +1,103 @@
+"""Writes an Event about each new Job whose barrier an earlier run has left open.
+
+kubectl shows the same warning. But no user sees that one for the Job of a CronJob or of a deployment tool.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.controller.datastore.store import keys_of
+from konductor_core.controller.work_queue import WorkQueue
+from konductor_core.errors import Unavailable
+from konductor_core.flows.maintenance import upkeep
+from konductor_core.kube_client import ApiUnavailable
+from konductor_core.models import BarrierStatus
+from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import KubeJob
+from konductor_core.work.attempts import Attempt
+from konductor_core.work.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
+
+if TYPE_CHECKING:
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.watches.view import Pod, Table, View
+    from konductor_core.kube_client import KubernetesClient
+    from konductor_core.work.jobs import Job
+
+__all__ = ["OpenBarriers"]
+
+REMEMBERED: Final = 10_000
+"""Pairs of a Job and a barrier that are not checked again. A second check only costs time."""
+
+
+class _JobUse(NamedTuple):
+    job: ObjectRef
+    uid: str
+    use: BarrierUse
+
+
+class OpenBarriers:
+    """Checks each Job once at each of its barriers: by its template, or else by its first pod."""
+
+    def __init__(
+        self, view: View, jobs: Table[ObjectRef, Job], api: KubernetesClient, store: Store, notices: Notices
+    ) -> None:
+        self._view = view
+        self._jobs = jobs
+        self._api = api
+        self._store = store
+        self._notices = notices
+        self._seen: set[tuple[str, ObjectRef]] = set()
+        self._queue = WorkQueue(self._work, workers=2, outages=(Unavailable, ApiUnavailable))
+
+    async def run(self) -> None:
+        """Check until cancelled."""
+        for key, job in self._jobs.items.items():
+            self._job_changed(key, None, job)
+        for key, pod in self._view.pods.items.items():
+            self._pod_changed(key, None, pod)
+        self._jobs.listeners.append(self._job_changed)
+        self._view.pods.listeners.append(self._pod_changed)
+        try:
+            await self._queue.run()
+        finally:
+            self._jobs.listeners.remove(self._job_changed)
+            self._view.pods.listeners.remove(self._pod_changed)
+
+    def _job_changed(self, key: ObjectRef, before: Job | None, job: Job | None) -> None:
+        if job and job.is_active and job.templates and (before is None or before.uid != job.uid):
+            self._add(key, job.uid, job.templates[0])
+
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
+        if pod is None or pod.ended or not pod.job_uid or (before and before.uid == pod.uid):
+            return
+        attempt = pod.attempt
+        if attempt is None:  # the pod arrives nowhere, but may have a hold
+            hold, awaited = pod.wanted.hold_until, tuple(wait.id for wait in pod.wanted.waits)
+            attempt = Attempt(
+                namespace=key.namespace, name=key.name, uid=pod.uid, targets=(), awaited=awaited, hold=hold
+            )
+        self._add(ObjectRef("Job", key.namespace, pod.job), pod.job_uid, attempt)
+
+    def _add(self, job: ObjectRef, uid: str, pod: Attempt) -> None:
+        if len(self._seen) >= REMEMBERED:
+            self._seen.clear()
+        for use in barrier_uses(pod):
+            if (uid, use.ref) not in self._seen:
+                self._seen.add((uid, use.ref))
+                self._queue.add(_JobUse(job, uid, use))
+
+    async def _work(self, due: _JobUse) -> None:
+        ref = await self._store.resolve(due.use.ref.parent, due.use.ref.key)
+        latch = await self._store.run(upkeep.latch(keys_of(ref)))
+        if latch and latch.phase == "Open":  # a first run costs neither a snapshot nor a call of the API
+            await self._warn(due, ref)
+        self._queue.forget(due)
+
+    async def _warn(self, due: _JobUse, ref: ObjectRef) -> None:
+        job, barrier = KubeJob(await self._api.get(due.job) or {}), await self._store.read(ref)
+        if job.uid != due.uid or not isinstance(barrier, BarrierStatus):
+            return
+        if warning := earlier_run_warning(job, due.use, barrier.spec, barrier.to_dict(), job.created_ms):
+            await self._notices.tell(due.job, due.uid, "BarrierAlreadyOpen", warning, identity=ref.id)

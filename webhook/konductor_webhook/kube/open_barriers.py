@@ -1,0 +1,78 @@
+"""Looks up whether an earlier run has left the barriers of a new Job, or of a CronJob, open."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.errors import InvalidInput
+from konductor_core.models import BarrierSpec
+from konductor_core.values.kube_objects import KubeJob
+from konductor_core.values.shapes import items, mapping
+from konductor_core.work.attempts import Attempt
+from konductor_core.work.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
+from konductor_core.work.jobs import pod_of
+from konductor_core.work.schedules import cron_job_of, is_by_hand
+from konductor_webhook.kube.cluster import ApiError
+from konductor_webhook.validation.templates import TEMPLATES, is_known
+
+if TYPE_CHECKING:
+    from konductor_webhook.kube.cluster import Cluster
+    from konductor_webhook.review import Request
+
+__all__ = ["open_barrier_warnings"]
+
+log = logging.getLogger(__name__)
+
+LOOKED_UP: Final = 5
+"""Barriers of one Job that are looked up."""
+TIMEOUT: Final = 1.0
+"""Seconds for the lookups. A warning must not make the review of a Job time out."""
+
+
+async def open_barrier_warnings(cluster: Cluster, request: Request) -> list[str]:
+    """Return the warnings for a valid workload. What cannot be looked up is left to the controller's Event."""
+    try:
+        job = _new_job(request)
+        if job is None:
+            return []
+        async with asyncio.timeout(TIMEOUT):
+            return await _warnings(cluster, job, request)
+    except (ApiError, InvalidInput, TimeoutError) as error:
+        log.debug("a Job was not checked for open barriers: %r", error)
+        return []
+
+
+def _new_job(request: Request) -> KubeJob | None:
+    """Return the Job that a user creates, or one that a new or changed CronJob would make."""
+    metadata = {"name": "", **mapping(request.object, "metadata"), "namespace": request.namespace, "uid": "new"}
+    if request.kind == ("batch", "Job") and request.operation == "CREATE":
+        is_scheduled = cron_job_of(metadata) and not is_by_hand(metadata)  # no user would see its warning
+        return None if is_scheduled else KubeJob({**request.object, "metadata": metadata})
+    if request.kind == ("batch", "CronJob") and not is_known(TEMPLATES[request.kind], request.object, request.old):
+        metadata["ownerReferences"] = [{"kind": "CronJob", "name": metadata["name"]}]
+        return KubeJob({**mapping(mapping(request.object, "spec"), "jobTemplate"), "metadata": metadata})
+    return None
+
+
+async def _warnings(cluster: Cluster, job: KubeJob, request: Request) -> list[str]:
+    is_cron_job = request.kind[1] == "CronJob"
+    cron_job = request.object if is_cron_job else None
+    if not is_cron_job and (name := cron_job_of(job.metadata)):
+        cron_job = await cluster.cron_job(job.namespace, name)  # its time zone decides the run
+
+    async def warning(use: BarrierUse) -> str:
+        barrier = await cluster.object(use.ref.parent)
+        if barrier is None:
+            return ""
+        spec, status = BarrierSpec.from_dict(barrier.get("spec")), mapping(barrier, "status")
+        if spec.keyed and is_cron_job:
+            return ""  # the keys of its future Jobs are not known
+        if spec.keyed:
+            status = next((key for key in items(status, "keys", "status.") if key.get("key") == use.ref.key), {})
+        return earlier_run_warning(job, use, spec, status)
+
+    pod = Attempt.read(pod_of(job, cron_job))
+    uses = barrier_uses(pod)[:LOOKED_UP] if pod else []
+    return [*filter(None, await asyncio.gather(*map(warning, uses)))]
