@@ -6,11 +6,14 @@ import pytest
 
 from konductor_core import LeaseLost
 from konductor_core.flows import holds
+from konductor_core.flows.opening import gates
+from konductor_core.gates.evaluate import judge
 from tests.releases.conftest import FIFTH
 from tests.releases.test_holds import RUN, k, new_pod
 from tests.releases.test_members import old
 from tests.releases.test_side_by_side import koncli
 from tests.releases.test_stored import lost
+from tests.support.servers import until
 
 __all__ = ["k", "old"]
 
@@ -58,3 +61,15 @@ def test_the_history_of_keys_has_the_same_leases(old, past, server, tmp_path):
             histories.append(json.loads(cli.start("history", "mutex/m", "-o", "json").end().out)["leases"])
     assert len(histories[0]) == 2
     assert list(lost(*histories)) == []
+
+
+def test_a_verdict_outlasts_the_upgrade_and_the_earlier_client_reads_a_changed_gate(old, k):
+    old("(gate := k.gate('g')).define(['job/a'], '1ms')")
+    until(lambda: status_in(old, "gate")["phase"] == "Failed", "it times out")
+    k.gate("g").define(["job/a=Complete"], "1h")
+    status = k.gate("g").status()
+    k.driver.run(gates.recheck(k.gate("g")._keys, status, judge(status.spec, "etl", {}).checks))
+    assert k.gate("g").status().present_checks
+    assert status_in(old, "gate")["phase"] == "Failed"
+    k.gate("g").define(["job/b"], "1h")
+    assert status_in(old, "gate")["phase"] == "Waiting"
