@@ -71,7 +71,7 @@ def crd(kind: Kind) -> dict[str, Any]:
                         *map(_column, status.columns),
                         _column(Column("Run" if kind.opens else "Key", ".status.key")) | {"priority": 1},
                         _column(_AGE),
-                        *([_column(_BLOCKED)] if kind in {Kind.BARRIER, Kind.WAITGROUP} else ()),
+                        *map(_column, _AFTER_AGE.get(kind, ())),
                     ],
                     "schema": {"openAPIV3Schema": _schema(spec, status)},
                 }
@@ -82,6 +82,12 @@ def crd(kind: Kind) -> dict[str, Any]:
 
 _AGE: Final = Column("Age", ".metadata.creationTimestamp", "date")
 _BLOCKED: Final = Column("Blocked by", ".status.blockedBy")
+_AFTER_AGE: Final = {
+    Kind.BARRIER: (_BLOCKED,),
+    Kind.WAITGROUP: (_BLOCKED,),
+    Kind.GATE: (Column("Decided", ".status.decidedAt", "date"),),
+}
+"""Columns that may be empty come last, so that scripts find the others in their places."""
 
 
 def _column(column: Column) -> dict[str, Any]:

@@ -449,7 +449,6 @@ class GateStatus(Status):
     columns: ClassVar[tuple[Column, ...]] = (
         Column("Met", ".status.progress"),
         Column("Phase", ".status.phase"),
-        Column("Decided", ".status.decidedAt", "date"),
     )
 
     phase: GatePhase = field(

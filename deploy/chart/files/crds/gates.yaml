@@ -31,9 +31,6 @@ spec:
     - name: Phase
       type: string
       jsonPath: .status.phase
-    - name: Decided
-      type: date
-      jsonPath: .status.decidedAt
     - name: Run
       type: string
       jsonPath: .status.key
@@ -41,6 +38,9 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
+    - name: Decided
+      type: date
+      jsonPath: .status.decidedAt
     schema:
       openAPIV3Schema:
         type: object
