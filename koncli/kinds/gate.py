@@ -36,7 +36,7 @@ def _condition(value: str, _what: str) -> Any:  # noqa: ANN401 - a Condition, wh
     "create",
     example=(
         "koncli gate create ready-to-load --condition job/migrate --condition semaphore/slots:2 --timeout 1h\n"
-        "koncli gate create db --condition statefulset/db --condition certificate.cert-manager.io/db\n"
+        "koncli gate create db --condition service/db --condition certificate.cert-manager.io/db\n"
         "koncli gate create release"
     ),
 )
