@@ -1,0 +1,136 @@
+"""What `wait-for` adds to a pod's start, and what waiting pods cost, under a real kubelet: `make bench-wait-for`.
+
+Each measured pod is the first of a new ReplicaSet, so its wait includes the write of a WaitRecord.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import random
+import secrets
+import sys
+from time import monotonic, sleep, time
+from typing import TYPE_CHECKING, Final
+
+from benchmarks import report
+from benchmarks.figures import Line, at_most, line
+from benchmarks.pod_start import NOW, annotated, plain
+from tests.e2e.cluster import SYSTEM, Namespace, install, kubectl
+from tests.support.servers import until
+
+if TYPE_CHECKING:
+    from tests.e2e.cluster import Document
+
+WAITING: Final = {"wait-for": "job/migrate, service/db"}
+SERVING: Final = f"{NOW}; trap exit TERM; sleep 10000 & wait"
+READ_STAT: Final = ("/opt/konductor/python/bin/python3", "-ISc", "print(open('/proc/1/stat').read())")
+NAMESPACES: Final = 100
+PODS_EACH: Final = 10
+SETTLE: Final = 30.0
+MEASURED: Final = 120.0
+"""Seconds before and of the measurement of CPU time."""
+
+
+def create(*manifests: Document) -> None:
+    """Create objects with one call of kubectl."""
+    kubectl("create", "-f", "-", given=json.dumps({"apiVersion": "v1", "kind": "List", "items": manifests}))
+
+
+def replica_set(namespace: str, pod: Document, replicas: int = 1) -> Document:
+    """Return a ReplicaSet of such pods. Their label `app` is its name."""
+    labels = {"app": pod["metadata"]["name"]}
+    template = {"metadata": {**pod["metadata"], "labels": labels}, "spec": {**pod["spec"], "restartPolicy": "Always"}}
+    spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
+    metadata = {"name": labels["app"], "namespace": namespace}
+    return {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": metadata, "spec": spec}
+
+
+def start(namespace: Namespace, pod: Document) -> float:
+    """Return the seconds from the creation of a ReplicaSet to the first command of its pod."""
+    name = f"replicaset/{pod['metadata']['name']}"
+    sleep(random.random())  # real pods come at any time between two ticks of the kubelet
+    began = time()
+    create(replica_set(namespace.name, pod))
+    namespace("wait", name, "--for=jsonpath={.status.readyReplicas}=1", "--timeout=120s")
+    seconds = float(namespace("logs", name)) - began
+    namespace("delete", name, "--cascade=foreground")
+    return seconds
+
+
+def starts(namespace: Namespace, rounds: int) -> list[Line]:
+    """Start plain pods and pods whose conditions are met in turns, after one round that is not counted."""
+    database = replica_set(namespace.name, plain(SERVING))
+    service = {"selector": database["spec"]["selector"]["matchLabels"], "ports": [{"port": 5432}]}
+    migration = annotated({"wait-for": "service/db"})
+    job = {"template": {"metadata": migration["metadata"], "spec": migration["spec"]}}
+    namespace.apply(
+        database,
+        {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": service},
+        {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "migrate"}, "spec": job},
+    )
+    plains, added = [], []
+    for _ in range(rounds + 1):
+        plains.append(start(namespace, plain(SERVING)))
+        added.append(start(namespace, annotated(WAITING, SERVING)) - plains[-1])
+    return [
+        line("start of a plain replica", plains[1:], "s"),
+        line("added by `wait-for`", added[1:], "s", at_most(0.3)),
+    ]
+
+
+def controllers_cpu_seconds() -> float:
+    """Return the CPU time that all replicas of the controller have used."""
+    seconds = 0.0
+    for pod in kubectl("-n", SYSTEM, "get", "pods", "-l", "app.kubernetes.io/component=controller", "-oname").split():
+        stat = kubectl("-n", SYSTEM, "exec", pod, "--", *READ_STAT)
+        user, system = stat.rpartition(")")[2].split()[11:13]
+        seconds += (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+    return seconds
+
+
+def waiting_cost(namespaces: list[str]) -> Line:
+    """Let pods wait for a missing Job and Service, and measure the controllers once each pod has its Event."""
+    count = len(namespaces) * PODS_EACH
+    create(*({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in namespaces))
+    create(*(replica_set(name, annotated(WAITING), PODS_EACH) for name in namespaces))
+    events = "get", "events", "-A", "--field-selector=reason=Waiting", "-o", "jsonpath={.items[*].metadata.namespace}"
+
+    def all_wait() -> bool:
+        return sum(name in namespaces for name in kubectl(*events).split()) >= count
+
+    until(all_wait, "all pods wait", timeout=600, interval=5)
+    sleep(SETTLE)
+    before, began = controllers_cpu_seconds(), monotonic()
+    sleep(MEASURED)
+    share = (controllers_cpu_seconds() - before) / (monotonic() - began) * 100
+    return Line(f"{count:,} waiting pods in {len(namespaces)} namespaces", share, "% of a core", None, at_most(5))
+
+
+def main() -> int:
+    """Run on the cluster of KONDUCTOR_E2E_KUBECONFIG, and print the report."""
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.wait_for", description=__doc__.partition("\n")[0])
+    parser.add_argument("--rounds", type=int, default=15, help="starts of each kind of pod (15)")
+    parser.add_argument("--docs", action="store_true", help="put the results into docs/performance.md, too")
+    given = parser.parse_args()
+    if not os.environ.get("KONDUCTOR_E2E_KUBECONFIG"):
+        parser.error("no cluster is named: run make bench-wait-for")
+    os.environ["KUBECONFIG"] = os.environ["KONDUCTOR_E2E_KUBECONFIG"]
+    load = report.load()
+    install()
+    name = f"konductor-bench-{secrets.token_hex(3)}"
+    teams = [f"{name}-{number}" for number in range(NAMESPACES)]
+    try:
+        kubectl("create", "namespace", name)
+        lines = [*starts(Namespace(name), given.rounds), waiting_cost(teams)]
+    finally:
+        kubectl("delete", "namespace", name, *teams, "--wait=false", "--ignore-not-found")
+    print(text := f"{load}\n\n{report.table(lines)}")
+    if given.docs:
+        report.insert("wait-for", text)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
