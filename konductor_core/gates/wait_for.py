@@ -9,11 +9,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
-from konductor_core.gates.evaluate import check_condition, reference_of
+from konductor_core.gates.evaluate import GATES_FROM, check_condition, forbidden, reference_of
 from konductor_core.gates.facts import Fact
+from konductor_core.models.gate import AMOUNTS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
     from konductor_core.models import Check, Condition
     from konductor_core.values.identity import ObjectRef
@@ -37,12 +38,18 @@ class Unmet(NamedTuple):
 
     def describe(self, namespace: str) -> str:
         """Return the object and its state, for a pod in this namespace: `job/migrate: Running, 0/1 completions`."""
-        return f"{self.check.ref.relative_to(namespace)}: {self.check.message}"
+        check = self.check
+        amount = f"{check.value} {AMOUNTS.get(check.type, '')} of " if check.value else ""
+        return f"{amount}{check.ref.relative_to(namespace)}: {check.message}"
 
 
-def has_changed(before: Iterable[Unmet], after: Iterable[Unmet]) -> bool:
+def has_changed(before: Sequence[Unmet], after: Sequence[Unmet]) -> bool:
     """Tell if a wait is worth another report. One more completion of a large Job is not."""
-    return [(unmet.check.ref, unmet.word) for unmet in before] != [(unmet.check.ref, unmet.word) for unmet in after]
+    if [unmet.check.ref for unmet in before] != [unmet.check.ref for unmet in after]:
+        return True
+    steps = {(old.word, new.word) for old, new in zip(before, after, strict=True) if old.word != new.word}
+    # Between the end of its last pod and its outcome, a Job is Pending for a moment.
+    return bool(steps - {("Running", "Pending")})
 
 
 def is_remembered(condition: Condition) -> bool:
@@ -68,6 +75,10 @@ def unmet_conditions(
         elif condition.type in _REPLICATED and fact.states and not fact.amount:
             fact = Fact("scaled to zero")
         check, is_hopeless = check_condition(condition, target, fact, namespace)
+        if fact == forbidden(target, namespace):
+            check = replace(
+                check, remedy=f"add {namespace} to the annotation {GATES_FROM} of namespace {target.namespace}"
+            )
         if not check.met:
             check = replace(check, is_superseded=bool(fact and fact.is_superseded))
             unmet.append(

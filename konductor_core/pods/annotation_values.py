@@ -124,6 +124,10 @@ class Values(Mapping[str, str]):
         """Return a list of conditions, as koncli spells those of a gate."""
         conditions = []
         for entry in self.words(annotation):
+            if " " in entry:
+                raise InvalidInput(
+                    f"annotation {annotation} {quoted(entry)} has a space: put commas between conditions"
+                )
             try:
                 conditions.append(Condition.parse(entry))
             except InvalidInput as error:

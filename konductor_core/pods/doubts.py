@@ -13,6 +13,8 @@ from konductor_core.values.references import amount_doubt, key_doubt, split_time
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from konductor_core.models.gate import Condition
+
 __all__ = ["doubts"]
 
 _LOWEST_PORT: Final = 80
@@ -31,9 +33,7 @@ def _of(annotation: Annotation, values: Values) -> Iterator[str]:
     if annotation in WAITS.values():
         yield from (key_doubt(split_timeout(entry)[0]) for entry in values.words(annotation))
     elif annotation is Annotation.WAIT_FOR:
-        for condition in values.conditions(annotation):
-            if condition.type == "Service" and (condition.value or 0) >= _LOWEST_PORT:
-                yield f"{condition}:{condition.value} needs {condition.value} ready endpoints; leave out a port"
+        yield from map(_address_doubt, values.conditions(annotation))
     elif annotation in ARRIVES.values():
         yield from map(key_doubt, values.words(annotation))
     elif annotation in ACQUIRES.values():
@@ -41,3 +41,15 @@ def _of(annotation: Annotation, values: Values) -> Iterator[str]:
         yield from (amount_doubt(kind, entry) for entry in values.words(annotation))
     elif annotation in {Annotation.RUN, Annotation.ARRIVAL_ID} and re.search(r"\$[{A-Z]|\{\{", values[annotation]):
         yield f"{quoted(values[annotation])} is the same text for all pods; a variable is written like $(label:NAME)"
+
+
+def _address_doubt(condition: Condition) -> str:
+    """Return a warning if a Service is written as its clients' address, such as `db.data.svc` or `db:5432`."""
+    if condition.type != "Service":
+        return ""
+    name, *domain = condition.name.split(".")
+    if domain:
+        return f"no Service has a dot in its name: for {condition.name}, write {domain[0]}/service/{name}"
+    if (condition.value or 0) >= _LOWEST_PORT:
+        return f"{condition}:{condition.value} needs {condition.value} ready endpoints; leave out a port"
+    return ""

@@ -13,15 +13,17 @@ from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import gated_pods, origins
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.scenes import read_scene
-from konductor_core.gates.evaluate import judge, reference_of
+from konductor_core.gates.evaluate import forbidden, judge, reference_of
 from konductor_core.gates.facts import Fact
-from konductor_core.gates.wait_for import unmet_conditions
+from konductor_core.gates.wait_for import has_changed, unmet_conditions
 from konductor_core.models import Condition, GateSpec
 from konductor_core.storage import keys as layout
+from konductor_core.values.identity import ObjectRef
 from konductor_core.values.origins import Origin
 from konductor_core.work.schedules import SCHEDULED
 from konductor_core.work.subjects import subject_fact
 
+FORBIDDEN = forbidden(ObjectRef("Job", "team-b", "x"), "etl")
 DELETED_AT = "2027-01-01T00:00:00Z"
 
 
@@ -98,11 +100,12 @@ def snapshot(k, **jobs):
     "name, fact, cause, command",
     [
         ("job/migrate", None, "job/migrate does not exist", ""),
-        ("job/migrate", job("Complete", "v1"), "job/migrate is not of run v2, but of run v1", ""),
+        ("job/migrate", job("Complete", "v1"), "job/migrate is not of run v2, but of run v1", "delete job/migrate"),
         ("job/migrate", job("Failed"), "job/migrate is not Complete (Failed, 1 completions)", "logs job/migrate"),
         ("job/migrate", job("Failed").superseded(), "job/migrate is not Complete (Superseded)", "delete job app"),
         ("team-b/job/migrate", job(), "team-b/job/migrate is not Complete (Running)", "team-b describe job/migrate"),
         ("service/db", Fact("NotReady"), "service/db is not Ready (NotReady)", "describe service/db"),
+        ("team-b/job/x", FORBIDDEN, f"team-b/job/x is not Complete ({FORBIDDEN.word})", ""),
         ("barrier/b", None, "barrier/b does not exist", ""),
     ],
 )
@@ -141,3 +144,23 @@ def test_the_graph_has_one_box_for_each_job_also_after_the_wait(k):
 def test_a_malformed_note_counts_as_none(k, redis, note):
     redis.set(layout.gated("etl"), note)
     assert k.driver.run(gated_pods.read("etl")) == ()
+
+
+def test_two_conditions_on_one_object_have_a_cause_each(k):
+    scene = snapshot(k, some=unmet("team-b/job/x:3", FORBIDDEN), all=unmet("team-b/job/x", FORBIDDEN))
+    (cause,) = explain(scene, "job/all").causes
+    assert cause.text.startswith("team-b/job/x is not Complete")
+    assert cause.remedies[0].text == "add etl to the annotation konductor.io/gates-from of namespace team-b"
+    assert unmet("job/x:3", job())[0].describe("etl") == "3 completions of job/x: Running, 0 completions"
+
+
+def test_a_job_whose_wait_has_ended_is_known(k):
+    k.driver.run(origins.publish("etl", {"app-x": Origin("Job", "app", awaits=("job/migrate",))}))
+    assert explain(snapshot(k), "job/app").summary.startswith("app is not known to wait for job/migrate now")
+
+
+def test_a_job_whose_pod_has_just_ended_is_not_reported_as_pending():
+    pending, running, failed = (unmet("job/x", fact) for fact in (Fact("Pending"), job(), job("Failed")))
+    assert not has_changed(running, pending)
+    assert has_changed(pending, running)
+    assert has_changed(failed, pending)

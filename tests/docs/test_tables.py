@@ -113,6 +113,7 @@ CONTROLLERS = (
     "obstacles",
     "shortages",
     "idle",
+    "gated",
     "evaluated",
     "pulse",
     "written",

@@ -44,6 +44,7 @@ def test_names_may_have_variables():
     [
         (pod({"wait-for": ALL}, nodeName="node-1"), "nodeSelector"),
         (pod({"wait-for": "migrate"}), "like job/migrate"),
+        (pod({"wait-for": "job/a job/b"}), "commas"),
         (pod({"wait-for": "jbo/migrate"}), "Job"),
         (pod({"wait-for": "job/migrate:10m"}), "a timeout as konductor.io/wait-timeout"),
         (pod({"wait-for": "secret.v1/db"}), "name the object that makes it"),
@@ -55,9 +56,10 @@ def test_a_refusal_has_its_remedy(sent, remedy):
         admitted(sent)
 
 
-def test_a_port_in_place_of_a_number_of_endpoints_is_warned_of():
+def test_a_service_that_is_written_as_an_address_is_warned_of():
     assert warnings("service/db:2") == ()
     assert "leave out a port" in warnings("service/db:5432")[0]
+    assert "write data/service/db" in warnings("service/db.data.svc")[0]
 
 
 @pytest.mark.parametrize(
@@ -74,3 +76,8 @@ async def test_the_wait_alone_gives_no_connection_to_redis(labels, more, is_conn
         for _ in range(2):
             sent = applied(sent, await served.ask("/mutate", review(sent)))
             assert ("konductor-connection" in str(sent)) == is_connected
+
+
+def test_a_deadline_which_is_how_a_job_gives_up_is_not_warned_of():
+    job = {"metadata": {"name": "app"}, "spec": {"activeDeadlineSeconds": 60, "template": pod({"wait-for": ALL})}}
+    assert inspect(TEMPLATES["batch", "Job"], job, {}, Defaults("image")) == ()

@@ -247,7 +247,8 @@ class Blockers:
                 return [self._suspended(graph.namespace, job)]
             if blockers := self._of_work(graph.namespace, target.name):
                 return blockers
-        return [self._root(_root_type(condition), graph.namespace, condition.describe(graph.namespace), condition)]
+        name = f"{check.state} {condition.describe(graph.namespace)}"
+        return [self._root(_root_type(condition), graph.namespace, name, condition)]
 
     def _of_failed(self, work: FailedWork) -> list[Node]:
         ref, name, failure = work

@@ -19,12 +19,14 @@ from konductor_core.explain.live.sentences import (
     deadlocked,
     elsewhere,
     idle,
+    named,
     recorded,
     replacing,
     standing,
     taking_part,
 )
 from konductor_core.flows.reading.scenes import named_object
+from konductor_core.models.failures import command_line
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in, split_guest
 
@@ -237,6 +239,16 @@ class _Subject:
                 self.chain.note(recorded(hold), what)
                 self.failed += leases
 
+    def _note_former_conditions(self, what: str) -> None:
+        """Note a `wait-for` that keeps no pod waiting. Only Kubernetes knows whether the pod has started or failed."""
+        graph = self.graph
+        pods = [pod for pod in graph.awaits if what in {pod, *graph.origins.names(pod)}]
+        if pods:
+            newest = max(pods, key=lambda pod: graph.origins.of(pod).created_ms)
+            command = command_line("kubectl", "-n", graph.namespace, "events", "--for", f"pod/{newest}")
+            awaited = named(graph.awaits[newest])
+            self.chain.note(f"{what} is not known to wait for {awaited} now; to see what happened: {command}", what)
+
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
         """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
         graph, parts = self.graph, self.graph.parts_of(what)
@@ -244,6 +256,8 @@ class _Subject:
         hindered = [who for who in graph.obstacles if who in {what, f"job/{what}"} or what in graph.origins.names(who)]
         if job := graph.suspended.get(what.removeprefix("job/")):
             self.chain.note(idle(job), what)
+        if not (parts or hindered):
+            self._note_former_conditions(what)
         if not self.chain.obstacles(hindered, 0) and not (parts or failed or self.chain.links):
             raise _unknown(graph, what, ref)
         for at, pod in sorted(failed.items()):

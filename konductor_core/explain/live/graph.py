@@ -184,6 +184,8 @@ class WaitGraph:
         self.origins = self._origins(scene)
         self.jobs = {pod: origin.name for pod, origin in scene.origins.items() if origin.kind == "Job"}
         """The Jobs that the controller has recorded for pods. Unlike `origins`, it has no guesses."""
+        self.awaits = {pod: origin.awaits for pod, origin in scene.origins.items() if origin.awaits}
+        """What the `wait-for` of each pod names, also after its wait."""
         self.member_of = self._members()
         """The holder of each pod that shares a lease, or that waits while its Job has one."""
         self.shortages = self._standing_still(scene.awaited.shortages)

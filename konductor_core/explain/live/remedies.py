@@ -123,11 +123,16 @@ def meeting(condition: Unmet) -> Iterator[Remedy]:
     target = condition.check.ref
     if condition.check.remedy:
         yield Remedy(condition.check.remedy)
+    elif condition.outlook == "absent" and condition.word:  # a Job of another run has the name
+        text = f"if its run is over, delete {target.id}, and apply its manifest again for the run of the waiting pods"
+        yield Remedy(text, _kubectl(target.namespace, "delete", target.id), is_partial=True)
     elif condition.outlook == "absent":
         yield Remedy(f"apply the manifest of {target.id}, or correct the pod's annotations")
     elif condition.outlook == "failed" and target.kind == "Job":
         yield Remedy(f"see how {target.id} has ended", _kubectl(target.namespace, "logs", target.id), "logs")
         yield Remedy(f"replace {target.id} with a corrected Job, or roll out a release that waits for another Job")
+        if condition.word == "Failed":
+            yield _running_again(target.name, target.namespace)
     else:
         yield Remedy(f"see why {target.id} is not {condition.check.state}", _describe(target), "inspect")
 

@@ -217,8 +217,6 @@ def overrun(wanted: Coordination, deadline_s: object, *, ends: str) -> str | Non
     timeouts = [] if unscheduled else [wait.timeout_ms for wait in wanted.waits]
     if wanted.acquires and not unscheduled:
         timeouts.append(wanted.acquire_timeout_ms)
-    if wanted.conditions and ends != "the pod":
-        timeouts.append(wanted.conditions_timeout_ms)
     known = [ms for ms in timeouts if ms is not None]
     if len(known) == len(timeouts) and sum(known) < deadline_s * SECOND:
         return None
