@@ -6,6 +6,8 @@ import pytest
 
 from konductor_core.errors import GateFailed
 from konductor_core.flows.maintenance.installation import inherit_objects
+from konductor_core.flows.maintenance.upkeep import count_waiter
+from konductor_core.flows.reading.scenes import read_failed_waits
 from konductor_core.values.identity import Kind
 from tests.scripts.test_gate import JOB, gate
 from tests.support.looking import look
@@ -122,3 +124,13 @@ def test_a_late_waiter_learns_the_age_of_a_failure_and_its_remedy(bench):
     with pytest.raises(GateFailed, match=r"job/migrate: Failed \(decided 1h ago\)") as raised:
         door.wait(timeout=0)
     assert "koncli gate reset g" in raised.value.hint
+
+
+@pytest.mark.parametrize("start_over", [lambda door: door.reset(), lambda door: door.define([JOB, "job/v2"])])
+def test_a_second_failure_is_not_blamed_for_the_waits_that_the_first_has_ended(bench, start_over):
+    door = gate(bench, JOB)
+    for pod in ("first", "second"):
+        bench.k.driver.run(count_waiter(bench.keys("g", Kind.GATE), pod, f"uid-{pod}"))
+        look(bench.k, "g", migrate="Failed")
+        assert [*bench.k.driver.run(read_failed_waits([door.status()]))] == [pod]
+        start_over(door)

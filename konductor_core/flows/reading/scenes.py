@@ -213,7 +213,13 @@ def read_failed_waits(statuses: Iterable[Status]) -> Flow[dict[str, ObjectRef]]:
         history = yield from events(
             ObjectKeys(status.namespace, status.kind, status.name, status.key), ITEMS_READ, None
         )
-        found |= {event.who: status.ref for event in history if event.type == "waited"}
+        pods = []
+        for event in history:
+            if event.type == "waited":
+                pods.append(event.who)
+            elif event.type in {"reset", "replaced", "waiting"}:  # the earlier waits belong to an earlier run
+                pods.clear()
+        found |= dict.fromkeys(pods, status.ref)
     return found
 
 
