@@ -100,7 +100,7 @@ def snapshot(k, **jobs):
     "name, fact, cause, command",
     [
         ("job/migrate", None, "job/migrate does not exist", ""),
-        ("job/migrate", job("Complete", "v1"), "job/migrate is not of run v2, but of run v1", "delete job/migrate"),
+        ("job/migrate", job("Complete", "v1"), "job/migrate is not of run v2, but of run v1", "describe job/migrate"),
         ("job/migrate", job("Failed"), "job/migrate is not Complete (Failed, 1 completions)", "logs job/migrate"),
         ("job/migrate", job("Failed").superseded(), "job/migrate is not Complete (Superseded)", "delete job app"),
         ("team-b/job/migrate", job(), "team-b/job/migrate is not Complete (Running)", "team-b describe job/migrate"),
@@ -164,3 +164,10 @@ def test_a_job_whose_pod_has_just_ended_is_not_reported_as_pending():
     assert not has_changed(running, pending)
     assert has_changed(pending, running)
     assert has_changed(failed, pending)
+
+
+def test_no_command_deletes_the_job_of_another_run_which_may_be_the_newer_one(k):
+    remedies = explain(snapshot(k, app=unmet("job/migrate", job(run="v3"), "v2")), "job/app").remedies
+    assert not any("delete" in remedy.command for remedy in remedies)
+    assert "delete job/migrate" in remedies[-1].text
+    assert remedies[-1].risk

@@ -124,8 +124,10 @@ def meeting(condition: Unmet) -> Iterator[Remedy]:
     if condition.check.remedy:
         yield Remedy(condition.check.remedy)
     elif condition.outlook == "absent" and condition.word:  # a Job of another run has the name
+        # That Job may be a migration that still runs, so no command deletes it.
+        yield Remedy(f"see whether {target.id} has ended, and which run is newer", _describe(target), "inspect")
         text = f"if its run is over, delete {target.id}, and apply its manifest again for the run of the waiting pods"
-        yield Remedy(text, _kubectl(target.namespace, "delete", target.id), is_partial=True)
+        yield Remedy(text, risk="the Job stops if it still runs, and the pods of its own run may still need it")
     elif condition.outlook == "absent":
         yield Remedy(f"apply the manifest of {target.id}, or correct the pod's annotations")
     elif condition.outlook == "failed" and target.kind == "Job":
