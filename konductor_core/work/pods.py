@@ -14,7 +14,7 @@ from konductor_core.pods.grants import BoundLease, read_grants
 from konductor_core.pods.tools import exit_code_warning
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import GROUP, ObjectRef
-from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of
+from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, is_own_container
 from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
@@ -74,14 +74,16 @@ class Containers(NamedTuple):
         for container in unstarted if has_begun and not holding_init else (*init, *own):
             # Between two attempts, the kubelet shows the last exit for a while instead of CrashLoopBackOff.
             code = (_state(container).get("terminated") or {}).get("exitCode")
-            if code and container["name"] == holding_init:
-                return containers._replace(stuck=holding_init, reason=f"container {holding_init}: exit code {code}")
+            name = container["name"]
+            is_retried_init = container in init and container.get("restartCount") and not is_own_container(name)
+            if code and (name == holding_init or is_retried_init):
+                return containers._replace(stuck=name, reason=f"container {name}: exit code {code}")
             waiting = _state(container).get("waiting") or {}
             if waiting.get("reason") == "CrashLoopBackOff" and (end := exit_of(pod)).ends_wait and end.message:
-                return containers._replace(stuck=container["name"], reason=end.description)
+                return containers._replace(stuck=name, reason=end.description)
             if waiting.get("reason", "") not in UNDER_WAY:
                 why = ": ".join(filter(None, (waiting["reason"], waiting.get("message", "")[:LONGEST_MESSAGE])))
-                return containers._replace(stuck=container["name"], reason=f"container {container['name']}: {why}")
+                return containers._replace(stuck=name, reason=f"container {name}: {why}")
         return containers
 
 

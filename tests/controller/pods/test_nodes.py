@@ -29,6 +29,10 @@ def restarted(reason):
     return container("app", "waiting", "CrashLoopBackOff", restartCount=2, lastState={"terminated": {"reason": reason}})
 
 
+def exited(name, code, restarts):
+    return {"name": name, "state": {"terminated": {"exitCode": code}}, "restartCount": restarts}
+
+
 HELPER = container("helper", "running")
 
 
@@ -38,6 +42,10 @@ HELPER = container("helper", "running")
         ([], [container("app", "waiting", "ContainerCreating")], ""),
         ([container("migrate", "running")], [container("app", "waiting", "PodInitializing")], ""),
         ([container("migrate", "waiting", "CrashLoopBackOff")], [], "migrate"),
+        ([exited("migrate", 1, restarts=1)], [], "migrate"),
+        ([exited("migrate", 1, restarts=0)], [], ""),
+        ([exited("migrate", 0, restarts=1)], [], ""),
+        ([exited("konductor-acquire", 7, restarts=1)], [], ""),
         ([], [HELPER, container("app", "waiting", "PodInitializing")], ""),
         ([], [HELPER, container("app", "waiting", "ImagePullBackOff")], "app"),
         ([], [container("helper", "terminated"), container("app", "waiting", "ErrImagePull")], "app"),
