@@ -122,7 +122,7 @@ class Blockers:
         self._past_victims = [work for work in failed if work.ref in past]
         failed = [work for work in failed if work.ref not in past]
         broken = [closed for closed in broken if closed.ref not in past]
-        self.add([*home.waits(), *waits, *failed, *holds, *broken])
+        self.add([*home.waits(), *waits, *failed, *holds, *broken, *map(Closed, home.crashed_runners)])
 
     def _index(self, graph: WaitGraph) -> None:
         for wait in graph.waits():
@@ -344,7 +344,7 @@ class Blockers:
         for held in leases:
             yield from self._of_holder(graph, held) or [self._at("held", closed, held)]
         if not leases:
-            yield self._at("unknown", closed)
+            yield self._at("stopped" if closed.ref in graph.crashed_runners else "unknown", closed)
 
     def _of_superseded(self, closed: Closed) -> Iterator[Node]:
         """Yield what has ended at a superseded object. Work that still runs cannot open it, and is no cause."""

@@ -217,6 +217,9 @@ class _Subject:
             self.waits += graph.waits_of(holder)
             self.failed += (held for held in graph.held_by(holder) if held.lease.hold)
         self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))
+        for once, pod in graph.crashed_runners.items():
+            if what in {pod, *graph.origins.names(pod)}:
+                self.failed.append(Closed(once))
         if not holders:
             self._note_holds(what)
             if not self._is_replacing:
@@ -275,7 +278,7 @@ def _is_in_use(graph: WaitGraph, ref: ObjectRef) -> bool:
 
 def _has_ended_work(graph: WaitGraph, ref: ObjectRef) -> bool:
     status = graph.statuses.get(ref)
-    return has_failed(status) or is_superseded(status)
+    return has_failed(status) or is_superseded(status) or ref in graph.crashed_runners
 
 
 def _placed(link: Link, namespace: str) -> Link:

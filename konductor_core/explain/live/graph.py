@@ -192,6 +192,16 @@ class WaitGraph:
         """The holder of each pod that shares a lease, or that waits while its Job has one."""
         self.shortages = self._standing_still(scene.awaited.shortages)
         """What keeps each hold from going on that has a lease, lacks room, and has no pod at work."""
+        self.crashed_runners = self._crashed_runners()
+        """By Once that is neither running nor done: the pod whose run failed last, while that pod cannot start."""
+
+    def _crashed_runners(self) -> dict[ObjectRef, str]:
+        runners = {}
+        for ref, status in self.statuses.items():
+            if isinstance(status, OnceStatus) and status.phase == "Pending" and status.failed_by:
+                for pod in self.origins.aliases(status.failed_by) & self.obstacles.keys():
+                    runners[ref] = pod
+        return runners
 
     def _standing_still(self, shortages: Sequence[Shortage]) -> dict[str, Shortage]:
         # With `wait-mode: schedule`, a pod is a member before it has a node.

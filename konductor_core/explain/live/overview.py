@@ -130,7 +130,7 @@ def _stuck(graph: WaitGraph) -> list[Stuck]:
             )
         )
     others = [ref for ref in graph.awaited if not inside.issuperset(graph.waiting_for(ref))]
-    others += set(graph.failed) - graph.awaited - {*graph.superseded, *past_failures(graph)}
+    others += {*graph.failed, *graph.crashed_runners} - graph.awaited - {*graph.superseded, *past_failures(graph)}
     rows = sorted((not _is_endless(graph, ref), _longest(graph, ref), ref) for ref in others)
     return found + [_waits(graph, ref) for *_, ref in rows]
 

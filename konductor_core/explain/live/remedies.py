@@ -457,6 +457,11 @@ def _of_object(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
                 yield Remedy(f"once the reason is gone, end the pause that {pause.by} has begun", command)
         case SemaphoreStatus() if not status.spec.permits:
             yield Remedy(f"give {ref.parent.id} permits again", _redefining(graph, status, "N"))
+        case OnceStatus() if pod := graph.crashed_runners.get(ref):
+            # Without --ignore-errors, kubectl fails at the containers that have not started.
+            logs = _kubectl(ref.namespace, "logs", f"pod/{pod}")
+            yield Remedy("see why the last run has failed", f"{logs} --all-containers --ignore-errors", "logs")
+            yield Remedy("remove the cause, and the pod tries again by itself; or release a fix, or roll back")
         case OnceStatus():
             yield Remedy("run it", f"{_koncli(ref, 'run')} -- COMMAND")
         case BarrierStatus(phase="Waiting") | WaitGroupStatus(phase="Waiting" | "Idle"):

@@ -288,7 +288,7 @@ def _read_keys(ref: ObjectRef, named: str) -> Flow[tuple[list[Status], int]]:
     )
     found = list(used.statuses)
     more = {named}
-    if kind.opens and kind is not Kind.ONCE and used.total > len(found):
+    if kind.opens and used.total > len(found):
         latest = yield from read_keys(ObjectKeys(ref.namespace, kind, ref.name), 0, LATEST_READ, items=0)
         more |= {s.key for s in latest.statuses if getattr(s, "failures", ()) or s.phase == "Failed"}
     for key in sorted(more - {"", *(status.key for status in found)}):

@@ -61,10 +61,13 @@ def test_migrate_once(follow, namespace):
         migrates(reader, "release-2", failures=0, code=0)
         serves(reader, "release-2", 3)
 
-        reader.types("sed s/release-1/broken/ web.yaml | kubectl apply -f -")
-        migrates(reader, "broken", failures=0, code=1)
+        reader.types("sed 's/release-1/broken/; s/trap /echo no such table; exit 1; &/' web.yaml | kubectl apply -f -")
+        reader.sees("explain")
+        logs = "koncli explain | sed -n 's/^Logs *//p' | sh"
+        soon(lambda: "no such table" in reader.types(logs), "the command of explain shows the error")
         reader.runs("undo")
         serves(reader, "release-2", 3)
+        soon(lambda: "nothing waits" in reader.types("koncli explain"), "the broken release needs no action")
 
 
 def test_elect_a_leader(follow, namespace):
