@@ -119,6 +119,11 @@ def test_every_view_names_the_unmet_condition(k, name, fact, cause, command):
         json.dumps(view.to_dict())
 
 
+def test_the_first_lines_say_how_to_repeat_a_failed_job(k):
+    (cause,) = explain(snapshot(k, app=unmet("job/migrate", job("Failed"))), "job/app").causes
+    assert dict(cause.rows(0))["Repair"].endswith("to run it again unchanged: koncli rerun job/migrate -n etl")
+
+
 def test_the_cause_is_found_behind_a_job_that_waits_itself(k):
     k.barrier("b").define(2)
     scene = snapshot(k, app=unmet("job/migrate", job()), migrate=unmet("barrier/b", Fact("Waiting")))

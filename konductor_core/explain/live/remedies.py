@@ -76,6 +76,8 @@ class Remedy(Model):
     """True if the command is only the first part of the action."""
     is_giving_up: bool = field(default=False, metadata=internal())
     """True if the work cannot run again, so that only its waiters are left to end."""
+    is_rerun: bool = field(default=False, metadata=internal())
+    """True if the command alone starts failed work again."""
 
     @property
     def rank(self) -> int:
@@ -147,9 +149,14 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:
         yield Remedy(f"apply the manifest of {target.id}, or correct the pod's annotations")
     elif condition.outlook == "failed" and target.kind == "Job":
         yield Remedy(f"see how {target.id} has ended", _kubectl(target.namespace, "logs", target.id), "logs")
-        yield Remedy(f"replace {target.id} with a corrected Job, or roll out a release that waits for another Job")
-        if condition.word == "Failed":
-            yield _rerun_of_job(graph, target)
+        text = f"replace {target.id} with a corrected Job, or roll out a release that waits for another Job"
+        rerun = _rerun_of_job(graph, target) if condition.word == "Failed" else None
+        # Only the user knows which repair fits, and the short form of a cause has room for one.
+        if rerun and rerun.is_rerun and not rerun.risk:
+            text += f"; to run it again unchanged: {rerun.command}"
+        yield Remedy(text)
+        if rerun:
+            yield rerun
     else:
         yield Remedy(f"see why {target.id} is not {condition.check.state}", _describe(target), "inspect")
 
@@ -259,7 +266,8 @@ def _rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
     else:
         text, words = f"run {job} again, and what failed because of it", [job]
     command = command_line("koncli", "rerun", *words, "-n", ref.namespace)
-    return Remedy(f"once the cause is fixed, {text}", command, risk=_risk_of_rerun(graph.statuses.get(ref), work))
+    risk = _risk_of_rerun(graph.statuses.get(ref), work)
+    return Remedy(f"once the cause is fixed, {text}", command, risk=risk, is_rerun=True)
 
 
 def _risk_of_rerun(status: Status | None, work: Work) -> str:
