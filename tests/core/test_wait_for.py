@@ -20,6 +20,7 @@ from konductor_core.models import Condition, GateSpec
 from konductor_core.storage import keys as layout
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.origins import Origin
+from konductor_core.values.results import Result
 from konductor_core.work.schedules import SCHEDULED
 from konductor_core.work.subjects import subject_fact
 
@@ -162,6 +163,19 @@ def test_two_conditions_on_one_object_have_a_cause_each(k):
 def test_a_job_whose_wait_has_ended_is_known(k):
     k.driver.run(origins.publish("etl", {"app-x": Origin("Job", "app", awaits=("job/migrate",))}))
     assert explain(snapshot(k), "job/app").summary.startswith("app is not known to wait for job/migrate now")
+
+
+@pytest.mark.parametrize(
+    "last_try, started_ms, is_named",
+    [({}, 0, True), ({}, 5, False), ({"result": Result("succeeded")}, 0, False), ({"run": "v2"}, 0, False)],
+)
+def test_a_job_that_gave_up_waiting_names_the_failure_before_it(k, last_try, started_ms, is_named):
+    failed = Origin("Job", "migrate", run="v1", result=Result("failed", 3))
+    app = Origin("Job", "app", run="v1", awaits=("service/db", "job/migrate"), started_ms=started_ms)
+    pods = {"migrate-a": failed, "migrate-b": failed._replace(created_ms=1, **last_try), "app-x": app}
+    k.driver.run(origins.publish("etl", pods))
+    line = "the last known pod of job/migrate: failed (exit code 3); to see why: kubectl -n etl logs pod/migrate-b"
+    assert [link.text for link in explain(snapshot(k), "job/app").chain[1:]] == [line] * is_named
 
 
 def test_a_job_whose_pod_has_just_ended_is_not_reported_as_pending():

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.scenes import NamespaceSnapshot
     from konductor_core.models import PermitStatus
     from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.origins import Origin
 
 __all__ = ["Explanation", "bare_name", "explain", "explain_in", "explainable", "ref_of"]
 
@@ -252,6 +253,21 @@ class _Subject:
             command = command_line("kubectl", "-n", graph.namespace, "events", "--for", f"pod/{newest}")
             awaited = named(graph.awaits[newest])
             self.chain.note(f"{what} is not known to wait for {awaited} now; to see what happened: {command}", what)
+            self._note_failed_jobs(what, graph.origins.of(newest))
+
+    def _note_failed_jobs(self, what: str, waiter: Origin) -> None:
+        """Note the failures of the Jobs for which a pod has waited without ever starting, as until its deadline."""
+        if waiter.started_ms:
+            return
+        graph = self.graph
+        oldest_first = sorted(graph.jobs, key=lambda pod: graph.origins.of(pod).created_ms)
+        last_pods = {f"job/{graph.jobs[pod]}": pod for pod in oldest_first}
+        for job in sorted(last_pods.keys() & waiter.awaits):
+            origin = graph.origins.of(last_pods[job])
+            is_of_another_run = origin.run and waiter.run and origin.run != waiter.run
+            if origin.result.is_bad and not is_of_another_run:
+                command = command_line("kubectl", "-n", graph.namespace, "logs", f"pod/{last_pods[job]}")
+                self.chain.note(f"the last known pod of {job}: {origin.result}; to see why: {command}", what)
 
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
         """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
