@@ -401,6 +401,11 @@ class ObjectKeys:
         return f"{self.meta}:called"
 
     @property
+    def coming(self) -> str:
+        """The expected participants of a barrier or a wait group. Failed ones score 0 or less."""
+        return f"{self.meta}:coming"
+
+    @property
     def cycles(self) -> str:
         """The last cycle of each arrival at a cyclic barrier."""
         return f"{self.meta}:cycles"

@@ -76,6 +76,7 @@ def test_a_failed_message_ends_the_wait_with_the_reason() -> None:
     stage = listening()
     stage.answer(f"failed {NOW_EPOCH} 1 2 5 timeout with 2/5 arrived")
     stage.answer(None)  # it is not superseded
+    stage.answer(0)  # no participant has failed
     assert isinstance(stage.error, BarrierFailed)
     assert "barrier/b has failed: timeout with 2/5 arrived" in str(stage.error)
 
@@ -84,6 +85,7 @@ def test_a_reply_of_a_failed_barrier_ends_the_wait() -> None:
     stage = Stage(wait(KEYS, "a", None))
     looked(stage, "failed")
     stage.answer(None)  # it is not superseded
+    stage.answer(0)  # no participant has failed
     assert isinstance(stage.error, BarrierFailed)
 
 
@@ -121,6 +123,7 @@ def test_a_waiter_asks_again_at_the_deadline_of_the_barrier() -> None:
     stage.answer(None, after=3)
     looked(stage, "failed")
     stage.answer(None)  # it is not superseded
+    stage.answer(0)  # no participant has failed
     assert isinstance(stage.error, BarrierFailed)
 
 
@@ -306,6 +309,7 @@ def test_an_arrival_at_a_failed_barrier_is_an_error() -> None:
     stage = Stage(arrive(KEYS, "a", 60 * SECOND))
     arrived(stage, "failed")
     stage.answer(None)  # it is not superseded
+    stage.answer(0)  # no participant has failed
     assert isinstance(stage.error, BarrierFailed)
     assert "timeout with 2/5 arrived" in str(stage.error)
 

@@ -291,6 +291,9 @@ def failure_hint(keys: ObjectKeys) -> Flow[str]:
     with suppress(Unavailable):  # the failure is certain, and an outage must not replace it
         if (yield Command(("HGET", keys.meta, "superseded"))) == "1":
             return "the work that it needs was superseded, so this run needs no repair"
+        if keys.kind is not Kind.GATE and (yield Command(("ZCOUNT", keys.coming, "-inf", 0))):
+            # `reopen` alone would not start the failed work, and only a diagnosis knows whether `rerun` can.
+            return f"to see how to repeat the failed work: koncli explain {keys.id} -n {keys.namespace}"
     if keys.kind is Kind.GATE:
         return f"once the cause is fixed: koncli gate reset {keys.target}"
     return f"koncli {keys.kind.key} reopen {keys.target}"

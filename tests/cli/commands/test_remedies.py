@@ -166,4 +166,5 @@ def test_a_waiter_behind_superseded_work_is_not_told_to_reopen(cli, kind, is_sup
     with pytest.raises(Failed) as later:
         getattr(cli.k, kind.key)("tested", key="v1").wait()
     for advice in (waiting.end().err, later.value.hint):
-        assert ("reopen" in advice, "no repair" in advice) == (not is_superseded, is_superseded)
+        assert ("no repair" if is_superseded else f"koncli explain {kind.key}/tested/v1 -n etl") in advice
+        assert "reopen" not in advice
