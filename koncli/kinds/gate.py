@@ -15,6 +15,7 @@ from koncli.arguments.parameters import (
     timeout_option,
     wait_timeout_option,
 )
+from koncli.output.formats import message
 from koncli.output.progress import Waiting
 from koncli.verbs.defining import define
 from koncli.verbs.kind_group import kind_group
@@ -22,6 +23,7 @@ from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from koncli.app import App
+    from konductor_core.values.identity import ObjectRef
 
 gate = kind_group(Kind.GATE, "Gates open for all waiters when all their conditions are met, or manually.")
 
@@ -76,7 +78,31 @@ def create(
 @click.pass_obj
 def open_(app: App, *, name: str) -> None:
     """Open a gate manually. Its conditions have no effect until `auto`, `close` or `reset`."""
+    ref = app.target(Kind.GATE, name)
+    warning = _mistyped_key_warning(app, ref) if ref.key else ""  # before the opening, which ends the waits
     _override(app, name, "open", "opened manually")
+    if warning:
+        message(f"warning: {warning}")
+
+
+def _mistyped_key_warning(app: App, ref: ObjectRef) -> str:
+    """Return a warning if only other keys of a gate have waiters. Any key can be opened, for an approval in advance."""
+    from konductor_core.explain.live.sentences import named
+    from konductor_core.flows.reading import gated_pods
+    from konductor_core.flows.reading.scenes import read_object
+    from konductor_core.models import GateStatus
+    from konductor_core.models.failures import command_line
+
+    run = app.client().driver.run
+    statuses, _ = run(read_object(ref.parent, ref.key))
+    awaited = {status.ref for status in statuses if isinstance(status, GateStatus) and status.waiting}
+    for pod in run(gated_pods.read(ref.namespace)):
+        awaited.update(unmet.check.ref for unmet in pod.unmet)
+    keys = sorted(other.id for other in awaited if other.key and other.parent == ref.parent)
+    if not keys or ref in awaited:
+        return ""
+    undo = command_line("koncli", "gate", "auto", ref.target, "-n", ref.namespace)
+    return f"nothing waits for {ref.id}, but there are waiters for {named(keys)}; if you mistyped the key: {undo}"
 
 
 @gate.command("close", example="koncli gate close ready-to-load")

@@ -7,8 +7,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core.flows.reading import gated_pods
+from konductor_core.gates.wait_for import unmet_conditions
+from konductor_core.models import Condition
 from konductor_core.values.durations import UNATTENDED_AFTER
 from tests.support.looking import look
+from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli
@@ -186,3 +190,24 @@ def test_a_manifest_with_a_wrong_condition_is_refused_with_its_line_and_the_reme
     assert refused.code == 64
     assert "Gate ready: " in refused.error
     assert says in refused.error
+
+
+def test_opening_a_key_without_waiters_names_the_keys_that_have_some(cli):
+    cli.k.gate("approved").define(keyed=True)
+    assert cli.ok("gate", "open", "approved/in-advance").err == ""
+    waiter = cli.start("gate", "wait", "approved/v1")
+    until(lambda: cli.k.stuck().stuck, "the first release waits")
+    unmet = unmet_conditions([Condition.parse("gate/approved/v2")], "etl", "", {})
+    cli.k.driver.run(gated_pods.publish("etl", [gated_pods.GatedPod("web-x", 1, tuple(unmet))]))
+
+    warning = cli.ok("gate", "open", "approved/1").err
+    assert "warning: nothing waits for gate/approved/1, but there are waiters for " in warning
+    assert "gate/approved/v1" in warning
+    assert "gate/approved/v2" in warning
+    assert cli.k.gate("approved", key="1").status().phase == "Open"
+    assert cli.shell(warning.rpartition(": ")[2]).code == 0
+    assert cli.k.gate("approved", key="1").status().phase == "Waiting"
+
+    assert cli.ok("gate", "open", "approved/v2").err == ""
+    assert cli.ok("gate", "open", "approved/v1").err == ""
+    assert waiter.end().code == 0
