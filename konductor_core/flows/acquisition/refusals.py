@@ -122,7 +122,7 @@ def _lost_conflict(request: AcquireRequest, reply: Reply) -> Superseded:
     if request.job.uid:
         reset = shlex.join(["koncli", "mutex", "reset", mutex.id.partition("/")[2], "-n", mutex.namespace])
         error.hint = (
-            f"{error.hint}; to roll back to this work, create it anew as another run; to keep the run's name, "
+            f"{error.hint}; to do this work anyway, create it anew as another run; to keep the run's name, "
             f"wait until the mutex is free, then reset the run's barriers and run {reset}"
         )
     return error
