@@ -30,8 +30,8 @@ def _processor() -> str:
 
 
 def load() -> str:
-    """Return how busy the machine is with other work, as a benchmark says it next to its figures."""
-    return f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} when the run began."
+    """Return the machine and how busy it is with other work, as a benchmark says it next to its figures."""
+    return f"{os.cpu_count()} cores, {_processor()}, load {os.getloadavg()[0]:.1f} when the run began."
 
 
 def heading(options: Options) -> str:
