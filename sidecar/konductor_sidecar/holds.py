@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from koncli.output.formats import message
 from konductor_core.errors import BarrierFailed, NotFound, Unavailable, WaitTimeout
 from konductor_core.flows.acquisition import parked
+from konductor_core.flows.acquisition.refusals import superseded
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.amounts import leased_object
 from konductor_core.values.clock import boottime
@@ -42,10 +44,19 @@ class PodHold(NamedTuple):
         """A client whose acquires join the hold."""
         return self.host.as_pod(is_hold=True, role=PodRole.parse(os.environ.get(HOLD_ROLE)))
 
+    @property
+    def _locks(self) -> tuple[ObjectKeys, ...]:
+        return tuple(ObjectKeys(self.host.namespace, *leased_object(name)) for name in self.names)
+
+    @property
+    def _holder_in_host(self) -> str:
+        return holder_in(self.host.namespace, self.home.namespace, self.holder)
+
     def goes_on(self, seconds: float | None) -> bool:
         """Tell if the hold has not ended yet. Waits for a barrier that is missing, at most `seconds`.
 
-        Raises `BarrierFailed`, `WaitTimeout`, and `InvalidInput` for a barrier that might never end the hold.
+        Raises `BarrierFailed`, `Superseded`, `WaitTimeout`, and `InvalidInput` for a barrier that might never end
+        the hold.
         """
         end = HoldEnd.of(self.holder, self.home.namespace)
         if end is None or end.uid:
@@ -54,6 +65,9 @@ class PodHold(NamedTuple):
         if status.spec.keyed and not status.key:
             return True
         if status.phase == "Failed":
+            # Pods without a run use one holder again and again, so its record may be that of earlier Jobs.
+            if end.ref.key:
+                self._check_not_superseded()
             raise BarrierFailed(
                 f"{status.ref.id} has failed, and with it the hold of this run has ended: {status.reason}",
                 hint=f"start the hold again with {rerun_command(self.holder, self.home.namespace)}",
@@ -62,11 +76,22 @@ class PodHold(NamedTuple):
             message(f"{status.ref.id} is open already, so this pod acquires for itself")
         return status.phase == "Waiting"
 
+    def _check_not_superseded(self) -> None:
+        """Raise `Superseded` if the hold has lost at a mutex. No rerun could start that hold again."""
+        from konductor_core.flows.holds import read_hold  # slow to import, and only a failing pod needs it
+
+        for lock in self._locks:
+            with suppress(Unavailable):  # the pod fails either way, and an outage must not replace the reason
+                record = self.host.driver.run(read_hold(lock, self._holder_in_host))
+                if record and record.state == "superseded":
+                    raise superseded(lock.id, self.holder, "other work")
+
     def cancel_parked_request(self) -> None:
         """Give back what the controller has asked for in the hold's name, before the pod was scheduled."""
-        objects = tuple(ObjectKeys(self.host.namespace, *leased_object(name)) for name in self.names)
-        pod, holder = owner(os.environ), holder_in(self.host.namespace, self.home.namespace, self.holder)
-        request = parked.request_for(objects, (1,) * len(objects), holder, pod=pod.pod, uid=pod.uid)
+        pod = owner(os.environ)
+        request = parked.request_for(
+            self._locks, (1,) * len(self.names), self._holder_in_host, pod=pod.pod, uid=pod.uid
+        )
         self.host.driver.run(parked.cancel(request, "abandoned"))
 
 

@@ -60,6 +60,8 @@ REPAIRED: Final = {
     "deleted-waiter-of-superseded-job": "restart=OnFailure lock=Replace keyed=yes several=yes "
     "behind=wait-for wait-mode=schedule hold=job app=no-image on-term=exits-0 event=spec-changed outage=new-leader",
     "keeper-misses-term": "work=parallel lock=Replace restart=OnFailure",
+    "failed-barrier-hides-superseded-hold": "created=in-turn rivals=two-newer lock=KeepNewest behind=nothing "
+    "wait-mode=schedule hold=barrier app=fails-once event=barrier-failed",
 }
 """The examples of former faults. Nothing excuses their findings."""
 

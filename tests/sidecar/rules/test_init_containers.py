@@ -5,6 +5,7 @@ import os
 import pytest
 
 from konductor_core import BarrierFailed, Denied, InvalidInput, KonductorError, Unavailable, WaitTimeout, WouldBlock
+from konductor_core.errors import Superseded
 from konductor_core.flows.acquisition import parked
 from konductor_core.flows.maintenance import guests
 from konductor_core.flows.opening.barriers import withdraw
@@ -278,6 +279,19 @@ def test_no_app_starts_in_a_hold_whose_barrier_has_failed(sandbox, when):
         "start the hold again with koncli rerun barrier/a/r1 -n etl",
     )
     assert not [user for lease in sandbox.k.semaphore("load").status().holders for user in lease.users if user.uid]
+
+
+@pytest.mark.parametrize("key", [None, "eu"])
+@pytest.mark.parametrize("holder, error", [("barrier/a/r1", Superseded), ("barrier/a", BarrierFailed)])
+def test_a_superseded_run_gets_no_advice_to_rerun_after_its_barrier_has_failed(sandbox, key, holder, error):
+    sandbox.k.barrier("a").define(1, timeout="1h")
+    sandbox.k.mutex("staging").define(on_conflict="Skip", keyed=bool(key))
+    staging = sandbox.k.mutex("staging", key=key).lock(holder="rival").ref
+    with pytest.raises(Superseded):
+        sandbox.acquire(LOAD, staging, holder=holder, is_hold=True)
+    sandbox.k.barrier("a").fail("by hand")
+    with pytest.raises(error):
+        sandbox.acquire(LOAD, staging, holder=holder, is_hold=True)
 
 
 def test_a_pod_whose_hold_finishes_during_its_wait_acquires_for_itself(sandbox):
