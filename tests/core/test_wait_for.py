@@ -175,7 +175,18 @@ def test_a_job_that_gave_up_waiting_names_the_failure_before_it(k, last_try, sta
     pods = {"migrate-a": failed, "migrate-b": failed._replace(created_ms=1, **last_try), "app-x": app}
     k.driver.run(origins.publish("etl", pods))
     line = "the last known pod of job/migrate: failed (exit code 3); to see why: kubectl -n etl logs pod/migrate-b"
-    assert [link.text for link in explain(snapshot(k), "job/app").chain[1:]] == [line] * is_named
+    repair = "if job/migrate has no retries left, fix the cause, and then: koncli rerun job/migrate -n etl"
+    assert [link.text for link in explain(snapshot(k), "job/app").chain[1:]] == [line, repair] * is_named
+
+
+@pytest.mark.parametrize(
+    "result, has_repair", [(Result("failed", 3), True), (Result("stopped", 7, "Superseded"), False)]
+)
+def test_a_failed_job_is_known_although_nothing_waits_for_it(k, result, has_repair):
+    k.driver.run(origins.publish("etl", {"migrate-a": Origin("Job", "migrate", result=result)}))
+    explanation = explain(snapshot(k), "job/migrate")
+    assert explanation.summary.startswith(f"the last known pod of job/migrate: {result}")
+    assert ("koncli rerun" in explanation.chain[-1].text) == has_repair
 
 
 def test_a_job_whose_pod_has_just_ended_is_not_reported_as_pending():

@@ -30,6 +30,7 @@ from konductor_core.flows.reading.scenes import named_object
 from konductor_core.models.failures import command_line
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in, split_guest
+from konductor_core.values.results import FAILED
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import Node
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.scenes import NamespaceSnapshot
     from konductor_core.models import PermitStatus
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.values.origins import Origin
 
 __all__ = ["Explanation", "bare_name", "explain", "explain_in", "explainable", "ref_of"]
 
@@ -253,21 +253,28 @@ class _Subject:
             command = command_line("kubectl", "-n", graph.namespace, "events", "--for", f"pod/{newest}")
             awaited = named(graph.awaits[newest])
             self.chain.note(f"{what} is not known to wait for {awaited} now; to see what happened: {command}", what)
-            self._note_failed_jobs(what, graph.origins.of(newest))
+            waiter = graph.origins.of(newest)
+            if not waiter.started_ms:  # it may have waited until its deadline
+                for target in waiter.awaits:
+                    self._note_failed_job(what, target, waiter.run)
 
-    def _note_failed_jobs(self, what: str, waiter: Origin) -> None:
-        """Note the failures of the Jobs for which a pod has waited without ever starting, as until its deadline."""
-        if waiter.started_ms:
-            return
+    def _note_failed_job(self, what: str, job: str, run: str = "") -> None:
+        """Note if the last pod of `job/NAME` has ended without success, unless that pod is of another `run`."""
         graph = self.graph
-        oldest_first = sorted(graph.jobs, key=lambda pod: graph.origins.of(pod).created_ms)
-        last_pods = {f"job/{graph.jobs[pod]}": pod for pod in oldest_first}
-        for job in sorted(last_pods.keys() & waiter.awaits):
-            origin = graph.origins.of(last_pods[job])
-            is_of_another_run = origin.run and waiter.run and origin.run != waiter.run
-            if origin.result.is_bad and not is_of_another_run:
-                command = command_line("kubectl", "-n", graph.namespace, "logs", f"pod/{last_pods[job]}")
-                self.chain.note(f"the last known pod of {job}: {origin.result}; to see why: {command}", what)
+        pods = [pod for pod, name in graph.jobs.items() if f"job/{name}" == job]
+        if not pods:
+            return
+        pod = max(pods, key=lambda pod: graph.origins.of(pod).created_ms)
+        origin = graph.origins.of(pod)
+        is_of_another_run = origin.run and run and origin.run != run
+        if is_of_another_run or not origin.result.is_bad:
+            return
+        logs = command_line("kubectl", "-n", graph.namespace, "logs", f"pod/{pod}")
+        self.chain.note(f"the last known pod of {job}: {origin.result}; to see why: {logs}", what)
+        # With locks, a newer run may have taken over, and rerun would refuse.
+        if origin.result.state == FAILED and not origin.locks:
+            rerun = command_line("koncli", "rerun", job, "-n", graph.namespace)
+            self.chain.note(f"if {job} has no retries left, fix the cause, and then: {rerun}", what)
 
     def _note_parts(self, what: str, ref: ObjectRef | None) -> None:
         """Note the parts of a name that neither holds nor waits. Raises `NotFound` if it has none."""
@@ -278,6 +285,9 @@ class _Subject:
             self.chain.note(idle(job), what)
         if not (parts or hindered):
             self._note_former_conditions(what)
+        # The commands for a guest's Job would need its own namespace.
+        if not (parts or hindered or failed or self.chain.links or split_guest(what)[0]):
+            self._note_failed_job(what, f"job/{what}")
         if not self.chain.obstacles(hindered, 0) and not (parts or failed or self.chain.links):
             raise _unknown(graph, what, ref)
         for at, pod in sorted(failed.items()):
