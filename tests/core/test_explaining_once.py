@@ -52,3 +52,10 @@ def test_the_failure_needs_no_action_after_a_rollback(k, schema):
 def test_the_failure_needs_no_action_after_a_successful_run(k, schema):
     schema.begin(holder="web-a/2e").complete()
     assert k.stuck().causes == k.stuck().stuck == ()
+
+
+def test_a_retry_does_not_hide_the_failed_runs(k, schema):
+    crashing(k)
+    run = schema.begin(holder="web-a/2e")
+    assert "2 runs failed" in k.explain("web-a").chain[-1].text
+    run.complete()

@@ -27,6 +27,7 @@ from konductor_core.explain.live.sentences import (
     taking_part,
 )
 from konductor_core.flows.reading.scenes import named_object
+from konductor_core.models import OnceStatus
 from konductor_core.models.failures import command_line
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.guests import holder_in, split_guest
@@ -217,6 +218,7 @@ class _Subject:
             self.chain.holder(holder)
             self.waits += graph.waits_of(holder)
             self.failed += (held for held in graph.held_by(holder) if held.lease.hold)
+            self._note_failed_runs(holder)
         self.failed += (FailedWork(at, failure.shown, failure) for at, failure in graph.failures_of(what))
         for once, pod in graph.crashed_runners.items():
             if what in {pod, *graph.origins.names(pod)}:
@@ -230,6 +232,13 @@ class _Subject:
     def is_waiting(self) -> bool:
         """True if it has waits, or is a replacement, which stands in no queue."""
         return bool(self.waits) or self._is_replacing
+
+    def _note_failed_runs(self, holder: str) -> None:
+        """Note the earlier failures of each Once that a holder runs. Without them, a retry would look healthy."""
+        for held in self.graph.held_by(holder):
+            status = self.graph.statuses[held.ref]
+            if isinstance(status, OnceStatus) and status.failures:
+                self.chain.note(f"{held.ref.id}: {standing(self.graph, held.ref)}", holder)
 
     def _note_holds(self, what: str) -> None:
         """Note the holds whose records have a name that neither holds nor queues."""
