@@ -102,7 +102,7 @@ def _mistyped_key_warning(app: App, ref: ObjectRef) -> str:
     if not keys or ref in awaited:
         return ""
     undo = command_line("koncli", "gate", "auto", ref.target, "-n", ref.namespace)
-    return f"nothing waits for {ref.id}, but there are waiters for {named(keys)}; if you mistyped the key: {undo}"
+    return f"nothing waits for {ref.id}, but there are waiters for {named(keys)}; to withdraw this approval: {undo}"
 
 
 @gate.command("close", example="koncli gate close ready-to-load")
