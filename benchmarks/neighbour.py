@@ -32,7 +32,7 @@ from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, label
+from tests.controller.tenants.namespaces import connected, label
 from tests.support.servers import Server
 
 if TYPE_CHECKING:

@@ -19,8 +19,8 @@ from benchmarks.figures import Line, at_most, line
 from benchmarks.harness import Options, serving
 from tests.cli.conftest import cli_on
 from tests.support import needs
+from tests.ui.pages import commands
 from tests.ui.serving import crowd, serve
-from tests.ui.test_large import commands
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

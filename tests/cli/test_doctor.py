@@ -14,38 +14,23 @@ from koncli.doctor.rights import TRIED
 from konductor_core.storage import acl
 from konductor_core.storage.library import NAME, SOURCE
 from tests.cli.conftest import cli_on
+from tests.cli.reports import NAMES, examined
 from tests.support.clusters import ClusterSet
 from tests.support.sentinels import SentinelSet
 from tests.support.tiers import SERVERS
 from tests.support.topologies import TenantServer
 
 if TYPE_CHECKING:
-    from tests.cli.running import Cli, Result
+    from tests.cli.running import Cli
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
-NAMES = ["connection", "server", "topology", "memory", "persistence", "replicas", "clock", "rights", "controller"]
-NAMES += ["channel", "functions"]
 QUICK = {"KONDUCTOR_RETRIES": "0"}
 LASTING = {"appendonly": "yes"}
 
 
 def directory() -> Path:
     return Path(tempfile.mkdtemp(prefix="konductor-"))
-
-
-def examined(url: str, home: Path, *flags: str, **env: str) -> tuple[Result, dict[str, Any]]:
-    """Run the doctor on a server; return how it ended, and its checks by name."""
-    with cli_on(url, home) as cli:
-        result = cli("doctor", "-o", "json", *flags, **env)
-    assert "Traceback" not in result.err, result
-    assert result.out, result
-    document = result.json
-    assert [check["name"] for check in document["checks"]] == [*NAMES, "scripts"]
-    assert document["checks"][-1] == {**document["checks"][-2], "name": "scripts"}
-    for check in document["checks"]:
-        assert bool(check.get("remedy")) == (check["verdict"] != "ok"), check
-    return result, {check["name"]: check for check in document["checks"]} | {"verdict": document["verdict"]}
 
 
 def verdicts(checks: dict[str, Any], *names: str) -> list[str]:

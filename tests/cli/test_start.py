@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -13,6 +11,7 @@ from koncli.output.views import view_of
 from koncli.root import root
 from koncli.tree import ALIASES, COMMANDS
 from konductor_core.values.identity import Kind
+from tests.cli.reports import modules
 
 if TYPE_CHECKING:
     from tests.cli.running import Cli
@@ -109,12 +108,6 @@ def test_completion_is_silent_without_a_redis(cli: Cli) -> None:
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_each_shell_gets_its_script(cli: Cli, shell: str) -> None:
     assert "_KONCLI_COMPLETE" in cli.ok("completion", shell).out
-
-
-def modules(code: str, cli: Cli) -> set[str]:
-    program = f"{code}\nimport sys\nprint('\\n'.join(sys.modules), file=sys.stderr)"
-    done = subprocess.run([sys.executable, "-c", program], env=cli.env, capture_output=True, text=True, check=True)
-    return set(done.stderr.split())
 
 
 def test_an_arrival_imports_no_other_command(cli: Cli) -> None:

@@ -22,7 +22,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.installation import ID_NAMESPACE
 from tests.controller.emulation.api import NAMESPACES, Api
 from tests.support.http_servers import AbruptServer
-from tests.support.servers import eventually, free_port
+from tests.support.servers import Server, eventually, free_port
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterator
@@ -151,3 +151,8 @@ def paced(stage: Stage, controller: Controller, name: str) -> Iterator[None]:
     yield
     turns = 2 + (loop.time() - began) / controller.queue._spacing  # one may be under way, and one begins at once
     assert stage.api.patches(name) - before <= turns
+
+
+def wipe(server: Server) -> None:
+    with server.client() as admin:
+        admin.flushall()

@@ -15,7 +15,7 @@ from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import resource_of
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected
+from tests.controller.tenants.namespaces import connected
 from tests.support.proxy import without_timeout
 from tests.support.servers import PATIENCE
 

@@ -12,7 +12,7 @@ from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, label, secret, usable
+from tests.controller.tenants.namespaces import connected, label, secret, usable
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import cProfile
 import json
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -12,24 +11,10 @@ import pytest
 from koncli.commands.check import examine
 from konductor_core.check.check import check
 from konductor_core.check.pipeline import Pipeline, read_parts
+from tests.core.check.manifests import FOLDERS, example
 
 if TYPE_CHECKING:
     from konductor_core.check.check import Report
-
-PIPELINES = Path(__file__).parents[1] / "pipelines"
-FOLDERS = sorted({str(each.parent.relative_to(PIPELINES)) for each in PIPELINES.glob("*/**/*.yaml")})
-
-
-def example(folder: str, file: str = "", old: str = "", new: str = "") -> Report:
-    """Check an example after the first `old` in one of its files was replaced."""
-    parts = []
-    for path in sorted((PIPELINES / folder).glob("*.yaml")):
-        text = path.read_text(encoding="utf-8")
-        if path.name == file:
-            assert old in text
-            text = text.replace(old, new, 1)
-        parts += read_parts(text, path.name)
-    return examine(parts)
 
 
 @pytest.mark.parametrize("folder", FOLDERS)

@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.core.test_check_holds import job
-from tests.core.test_check_shared import checked
+from tests.core.check.manifests import checked, job
 
 LOCK = {"acquire-mutex": "m"}
 ARRIVE = {"arrive-barrier": "b"}

@@ -4,18 +4,12 @@ import json
 
 import pytest
 
+from koncli.commands.check import examine
 from konductor_core.check.pipeline import read_parts
-from tests.core.test_check import PIPELINES, examine
+from tests.core.check.manifests import PIPELINES, job
 
 OBJECTS = (PIPELINES / "staging-releases/objects.yaml").read_text().replace("expected: 2", "expected: 1")
 HOLD = {"acquire-mutex": "staging", "hold-until": "barrier/tested"}
-
-
-def job(name, annotations, command="work"):
-    metadata = {"annotations": {f"konductor.io/{key}": value for key, value in {"run": "v1", **annotations}.items()}}
-    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app", "command": command.split()}]}
-    template = {"metadata": metadata, "spec": spec}
-    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": {"template": template}}
 
 
 def checked(*jobs, objects=OBJECTS):

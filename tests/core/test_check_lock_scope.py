@@ -5,8 +5,8 @@ import re
 import pytest
 
 from konductor_core.check.check import check_alone
-from tests.core.test_check_shared import checked
-from tests.local.control.test_annotated import annotated
+from tests.core.check.manifests import checked
+from tests.local.control.annotated import annotated
 from tests.local.running import deployment, job, konductor
 
 MUTEX = konductor("Mutex", "m")

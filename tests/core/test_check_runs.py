@@ -6,7 +6,7 @@ from koncli.commands.check import examine
 from konductor_core.check.findings import TRIALS
 from konductor_core.check.pipeline import Part
 from konductor_core.check.reach import Reach
-from tests.core.test_check import FOLDERS, example
+from tests.core.check.manifests import FOLDERS, example
 
 DAY = "$(scheduled:%Y-%m-%d)"
 

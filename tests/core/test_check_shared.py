@@ -6,21 +6,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from koncli.commands.check import examine
 from konductor_core.check.check import check_alone
-from konductor_core.check.pipeline import Part
+from tests.core.check.manifests import checked
 from tests.local.running import deployment, job, konductor
 from tests.local.teams import HOST, connections, guest, host, placed
 
 if TYPE_CHECKING:
-    from konductor_core.check.check import Report
     from tests.local.running import Manifest
 
 SHARED = "warehouse/semaphore/connections"
-
-
-def checked(*documents: Manifest, namespace: str | None = None) -> Report:
-    return examine([Part(each, "all.yaml", line) for line, each in enumerate(documents, 1)], namespace)
 
 
 def found(*documents: Manifest, namespace: str | None = None) -> list[str]:

@@ -3,32 +3,16 @@
 from __future__ import annotations
 
 import dataclasses
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from konductor_core.models import Check, Condition, GateSpec
 from konductor_core.values.identity import Kind
-from tests.support.scenes import NOW, barrier, commands, lease, lines, listener, mutex, permits, status, told
+from tests.core.explain.live.given import check, gate
+from tests.support.scenes import NOW, barrier, commands, lease, lines, mutex, permits, told
 
-
-def check(type_: str, name: str, state: str, message: str = "", *, met: bool = False, namespace: str = "etl") -> Check:
-    return Check(type_, name, namespace, state, None, met=met, message=message)
-
-
-def gate(name: str, *checks: Check, **more: Any) -> Any:
-    """Return a gate with these conditions, at which w waits."""
-    conditions = tuple(Condition(each.type, each.name, each.namespace, each.state) for each in checks)
-    shown = {
-        "phase": "Waiting",
-        "verdict": "Waiting",
-        "met": sum(each.met for each in checks),
-        "total": len(checks),
-        "checks": checks,
-        "waiting": 1,
-        "waiters": (listener("w"),),
-    }
-    return status(Kind.GATE, name, GateSpec(conditions), **shown | more)
+if TYPE_CHECKING:
+    from konductor_core.models import Check
 
 
 def test_a_gate_names_the_conditions_that_are_not_met_and_follows_those_that_are_objects() -> None:

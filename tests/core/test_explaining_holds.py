@@ -9,28 +9,14 @@ from konductor_core.explain.live.explanation import explain
 from konductor_core.flows.reading.idle import FinishedPod, IdleWork
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import BarrierSpec, Competitor, Failure, MutexSpec
-from konductor_core.models.holds import Hold, HoldPod, HoldStep
+from konductor_core.models.holds import HoldPod, HoldStep
 from konductor_core.models.objects import Missing
 from konductor_core.values.origins import Origin
 from konductor_core.work.jobs import Job
 from konductor_core.work.roster import Times, roster
 from konductor_core.work.tombstones import Tombstone, data_of
-from tests.core.test_explaining_gates import check, gate
-from tests.core.test_holds import held
+from tests.core.explain.live.given import OVERTAKEN, STEPS, check, failed, gate, held, record
 from tests.support.scenes import NOW, barrier, commands, lines, listener, mutex, told, waiter
-
-STEPS = (HoldStep(job="deploy", name="deploy"), HoldStep(job="test", name="test"))
-OVERTAKEN = {"state": "finished", "outcome": "Failed", "overtaken_by": "rival"}
-
-
-def record(**fields):
-    usual = {"holder": "barrier/b", "lock": "mutex/m", "state": "active", "run": "v1", "steps": STEPS}
-    return Hold(since_ms=NOW - 5_000, **usual | fields)
-
-
-def failed(at="b", **fields):
-    usual = {"job": "test", "step": "test", "hold": "barrier/b", "locks": "mutex/m"}
-    return barrier(at, 1, failures=(Failure(id="test", reason="it has exited", at_ms=NOW, **usual | fields),))
 
 
 def repair(*statuses):

@@ -7,22 +7,12 @@ import pytest
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.scenes import NamespaceSnapshot
-from konductor_core.models import Failure
 from konductor_core.models.objects import Missing
 from konductor_core.values.origins import Origin
-from tests.core.test_explaining_gates import check, gate
-from tests.core.test_explaining_holds import failed, record
-from tests.core.test_history import bars, on, past
-from tests.core.test_holds import held
-from tests.support.scenes import NOW, barrier, group, listener, mutex, waiter
-
-
-def failure(job, **facts):
-    return Failure(id=job, job=job, reason="it has exited", at_ms=NOW, lost=1, **facts)
-
-
-def dropped(name, *failures, **fields):
-    return barrier(name, 1, failures=failures, **{"is_superseded": True} | fields)
+from tests.core.explain.live.given import check, failed, gate, held, record
+from tests.core.explain.live.superseded import LOSER, TIMED_OUT, dropped, failure
+from tests.core.explain.past.events import bars, on, past
+from tests.support.scenes import NOW, group, listener, mutex, waiter
 
 
 def gate_on(kind, name, **fields):
@@ -42,10 +32,8 @@ def verdicts(found):
     return [(cause.type, cause.needs_action) for cause in found.causes]
 
 
-LOSER = failure("deploy", is_superseded=True, waited_for="mutex/m")
 FOLLOWER = failure("test", follows_superseded=True, waited_for="barrier/deployed")
 DEPLOYED = dropped("deployed", LOSER)
-TIMED_OUT = {"phase": "Failed", "reason": "timeout"}
 LEFTOVERS = {
     "loser": [DEPLOYED],
     "task": [dropped("deployed", replace(LOSER, job="", lost=0), is_superseded=False)],

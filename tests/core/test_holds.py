@@ -4,12 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from konductor_core.models import LeaseMember
 from konductor_core.models.objects import Missing
-from konductor_core.values.identity import Kind
 from konductor_core.work.attempts import Attempt
-from tests.core.test_check import example
-from tests.support.scenes import barrier, lease, lines, listener, permits, told, waiter
+from tests.core.check.manifests import example
+from tests.core.explain.live.given import held
+from tests.support.scenes import barrier, lines, listener, told, waiter
 
 STAGING, HOLD = "staging-releases", "        konductor.io/hold-until: barrier/tested\n"
 OF_TEST = f"konductor.io/acquire-mutex: staging\n{HOLD}        konductor.io/arrive-barrier: tested"
@@ -40,11 +39,6 @@ OF_TEST = f"konductor.io/acquire-mutex: staging\n{HOLD}        konductor.io/arri
 )
 def test_check_finds_a_hold_that_does_not_end(file, old, new, text):
     assert any(text in str(each) for each in example(STAGING, file, old, new).findings)
-
-
-def held(holder, *pods, waiters=(), **more):
-    members = tuple(LeaseMember(pod=each, uid=each) for each in pods)
-    return permits(Kind.MUTEX, "m", (lease(holder, members=members, hold=True, **more),), waiters)
 
 
 def test_explain_follows_a_hold_to_its_barrier():

@@ -12,7 +12,7 @@ from konductor_core.models import BarrierSpec, SemaphoreSpec, Spec
 from konductor_core.models.documents import dump_yaml
 from konductor_core.models.manifests import Manifest, parse_documents
 from konductor_core.values.identity import Kind
-from tests.core.test_models import barrier_specs, semaphore_specs
+from tests.core.models.strategies import barrier_specs, semaphore_specs
 
 BARRIERS = """\
 # barriers.yaml

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 from hypothesis import given
-from hypothesis import strategies as st
 
 from konductor_core import models
 from konductor_core.errors import InvalidInput
@@ -28,6 +27,7 @@ from konductor_core.models.base import json_name, shape_of
 from konductor_core.models.registry import STATUSES
 from konductor_core.values.durations import DEFAULT_TTL, MAX_BYPASS, MAX_MS
 from konductor_core.values.identity import Kind
+from tests.core.models.strategies import barrier_specs, semaphore_specs
 
 AT = 1_767_323_045_678
 AT_TEXT = "2026-01-02T03:04:05.678Z"
@@ -40,20 +40,6 @@ HEAD: dict[str, Any] = {
     "now_ms": AT,
     "next_change_ms": -1,
 }
-
-barrier_specs = st.builds(
-    BarrierSpec,
-    expected=st.integers(3, 1_000_000),
-    quorum=st.none() | st.integers(1, 3),
-    timeout_ms=st.none() | st.integers(1, MAX_MS),
-) | st.builds(BarrierSpec, expected=st.integers(1, 1_000_000), cyclic=st.booleans())
-semaphore_specs = st.builds(
-    SemaphoreSpec,
-    permits=st.integers(0, 1_000_000),
-    ttl_ms=st.integers(0, MAX_MS),
-    policy=st.sampled_from(["Strict", "Backfill"]),
-    max_bypass_ms=st.integers(0, MAX_MS),
-)
 
 
 def barrier(spec: BarrierSpec, **values: Any) -> BarrierStatus:

@@ -3,30 +3,19 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 import pytest
 
 from tests.docs.blocks import PAGES, ROOT
-
-if TYPE_CHECKING:
-    from pathlib import Path
+from tests.docs.headings import FENCED, anchors
 
 _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
-_FENCED = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
-
-
-def anchors(page: Path) -> set[str]:
-    """Return the anchors that a page's headings have on GitHub."""
-    text = _FENCED.sub("", page.read_text(encoding="utf-8"))
-    headings = re.findall(r"^#+ (.+)$", text, re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).strip().replace(" ", "-") for heading in headings}
 
 
 @pytest.mark.parametrize("page", [*PAGES, "docs/cli.md", "CHANGELOG.md"])
 def test_every_relative_link_leads_to_a_file_and_heading_that_exist(page: str) -> None:
     here = ROOT / page
-    for link in _LINK.findall(_FENCED.sub("", here.read_text(encoding="utf-8"))):
+    for link in _LINK.findall(FENCED.sub("", here.read_text(encoding="utf-8"))):
         if "://" in link:
             continue
         path, _, anchor = link.partition("#")

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.docs.blocks import ROOT
-from tests.docs.test_links import anchors
+from tests.docs.headings import anchors
 
 # The link, and words that its page or section must have. Never remove the row of a release.
 PRINTED = [

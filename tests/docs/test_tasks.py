@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from koncli.commands.check import examine
 from konductor_core.check.pipeline import read_parts
 from konductor_core.values.identity import Kind
-from tests.core.test_check import examine
 from tests.docs.blocks import PAGES, ROOT, blocks
 
 TASKS = [page for page in PAGES if page.startswith("docs/tasks/")]

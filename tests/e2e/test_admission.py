@@ -3,40 +3,21 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
 from konductor_core.pods.annotations import PREFIX, SYSTEM_NAMESPACE, WEBHOOK
 from tests.deploy.rendering import ROOT
-from tests.e2e.cluster import PATIENCE, Document, environment, kubectl, pod
-from tests.e2e.test_objects import barrier, semaphore
+from tests.e2e.cluster import PATIENCE, environment, kubectl
+from tests.e2e.objects import barrier, semaphore
+from tests.e2e.pods import annotated, ended, job
 from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Namespace
 
 RESTRICTED = "pod-security.kubernetes.io/enforce=restricted"
-
-
-def annotated(name: str, script: str, **annotations: str) -> Document:
-    """Return a pod without a word of Konductor but its annotations, whose names have underscores here."""
-    found = pod(name, script, env=[])
-    named = {PREFIX + each.replace("_", "-"): value for each, value in annotations.items()}
-    return {**found, "metadata": {"name": name, "annotations": named}}
-
-
-def job(name: str, template: Document, **spec: Any) -> Document:
-    metadata = {"annotations": template["metadata"]["annotations"]}
-    of_pods = {"metadata": metadata, "spec": template["spec"]}
-    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": {"template": of_pods, **spec}}
-
-
-def ended(namespace: Namespace, *names: str) -> None:
-    def phases() -> set[str]:
-        return {namespace("get", f"pod/{name}", "-o", "jsonpath={.status.phase}") for name in names}
-
-    until(lambda: phases() == {"Succeeded"}, f"{names} have succeeded", timeout=PATIENCE, interval=0.2)
 
 
 def test_kubectl_says_what_was_done_and_refuses_a_mistake_wherever_it_stands(namespace: Namespace) -> None:

@@ -5,22 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-import yaml
 
-from tests.deploy.rendering import render
-from tests.e2e.cluster import SYSTEM, kubectl, pod
+from tests.e2e.cluster import pod
+from tests.e2e.installation import install
 from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Namespace
-
-
-def install(*settings: str) -> None:
-    """Apply the chart with these settings, and wait until Redis and the controller run with them."""
-    documents = [each for each in render("", *settings) if each["kind"] != "CustomResourceDefinition"]
-    kubectl("apply", "--namespace", SYSTEM, "-f", "-", given=yaml.safe_dump_all(documents))
-    for what in ("statefulset/konductor-redis", "deployment/konductor-controller"):
-        kubectl("-n", SYSTEM, "rollout", "status", what, "--timeout=120s")
 
 
 @pytest.mark.timeout(400)  # Redis and the controller are rolled out twice

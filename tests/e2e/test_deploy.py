@@ -13,8 +13,8 @@ from tests.deploy.rendering import BASE, ROOT
 from tests.docs.blocks import blocks
 from tests.docs.shell import Shell
 from tests.e2e.cluster import SYSTEM, VERSION, kubectl
-from tests.e2e.test_admission import annotated, ended
-from tests.e2e.test_kinds import konductor
+from tests.e2e.pods import annotated, ended
+from tests.e2e.programs import konductor
 from tests.support import needs
 from tests.support.servers import free_port, until
 from tools.install import IMAGES

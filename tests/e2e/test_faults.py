@@ -16,9 +16,9 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import SYSTEM, Namespace
-from tests.e2e.test_admission import annotated, job
-from tests.e2e.test_high_availability import REDIS, connection, master, system, three_servers
-from tests.e2e.test_kinds import STAY, konductor, running
+from tests.e2e.pods import annotated, job
+from tests.e2e.programs import STAY, konductor, running
+from tests.e2e.sentinels import REDIS, connection, master, system, three_servers
 from tests.support import needs
 from tests.support.servers import until
 

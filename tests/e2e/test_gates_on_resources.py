@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.e2e.cluster import SYSTEM, Document, kubectl
-from tests.e2e.test_gates import deployment, gate, job
+from tests.e2e.gates import deployment, gate, job
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

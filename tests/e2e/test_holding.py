@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.e2e.test_admission import annotated, ended, job
-from tests.e2e.test_kinds import STAY, eventually, konductor, running
+from tests.e2e.pods import annotated, ended, job
+from tests.e2e.programs import STAY, eventually, konductor, running
 
 
 def changed(document, **spec):

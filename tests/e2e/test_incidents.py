@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from tests.e2e.cluster import Namespace, kubectl
-from tests.e2e.test_bad_night import barrier, ends, job, koncli, soon
+from tests.e2e.nights import barrier, ends, job, koncli, soon
 
 FLAKY = "koncli once check fixed || exit 7"
 

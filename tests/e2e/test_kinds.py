@@ -2,42 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.e2e.cluster import PATIENCE
 from tests.e2e.examples import history
-from tests.e2e.test_admission import annotated, ended, job
-from tests.support.servers import until
+from tests.e2e.pods import annotated, ended, job
+from tests.e2e.programs import STAY, eventually, konductor, running, status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from tests.e2e.cluster import Document, Namespace
-
-STAY = "trap 'echo told; exit 0' TERM; while :; do sleep 0.1; done"
-"""Runs until TERM."""
-
-
-def konductor(kind: str, name: str, **spec: Any) -> Document:
-    return {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-
-
-def running(namespace: Namespace, name: str) -> bool:
-    """Return whether the pod's own container has started."""
-    statuses = namespace.get(f"pod/{name}")["status"].get("containerStatuses", [])
-    return any(each.get("started") for each in statuses)
-
-
-def eventually(what: str, condition: Callable[[], object]) -> None:
-    until(condition, what, timeout=PATIENCE, interval=0.2)
-
-
-def status(namespace: Namespace, what: str) -> dict[str, Any]:
-    kind, _, name = what.partition("/")
-    found: dict[str, Any] = namespace.get(f"{kind}.konductor.io/{name}").get("status", {})
-    return found
+    from tests.e2e.cluster import Namespace
 
 
 ONE_HOLDER = [

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from tests.e2e.cluster import lose_everything
-from tests.e2e.test_admission import annotated
-from tests.e2e.test_gates import job
-from tests.e2e.test_objects import barrier
+from tests.e2e.gates import job
+from tests.e2e.objects import barrier
+from tests.e2e.pods import annotated
 from tests.support.servers import until
 
 if TYPE_CHECKING:

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import SYSTEM, Namespace, kubectl
+from tests.e2e.pods import annotated, job
+from tests.e2e.programs import konductor
+from tests.e2e.releases import ENDS_AT_7, NOW, TOKEN, records
 from tests.e2e.scenarios.metrics import alerts_met
-from tests.e2e.test_admission import annotated, job
-from tests.e2e.test_kinds import konductor
-from tests.e2e.test_releases import ENDS_AT_7, NOW, TOKEN, records
 from tests.support.servers import until
 
 RELEASES = [f"v{number}" for number in range(1, 21)]

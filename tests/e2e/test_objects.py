@@ -3,32 +3,15 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
 from konductor_core.models import SPECS, STATUSES
 from konductor_core.values.identity import Kind
 from tests.e2e.cluster import Document, Namespace, kubectl, pod
+from tests.e2e.objects import _object, barrier, semaphore
 from tests.support.servers import until
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-LABELS = {"pipeline": "etl-demo"}
-
-
-def barrier(name: str, **spec: Any) -> Document:
-    return _object("Barrier", name, spec)
-
-
-def semaphore(name: str, **spec: Any) -> Document:
-    return _object("Semaphore", name, spec)
-
-
-def _object(kind: str, name: str, spec: Mapping[str, Any]) -> Document:
-    metadata = {"name": name, "labels": LABELS}
-    return {"apiVersion": "konductor.io/v1", "kind": str(kind), "metadata": metadata, "spec": dict(spec)}
 
 
 def test_kubectl_shows_how_far_a_barrier_is_and_what_a_semaphore_has_left(namespace: Namespace) -> None:

@@ -3,36 +3,16 @@
 from __future__ import annotations
 
 import subprocess
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from tests.deploy.rendering import ROOT
 from tests.e2e.cluster import SYSTEM, Document, Namespace, kubectl, lose_everything, pod
+from tests.e2e.installation import ready, without_controller
 from tests.support.servers import until
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 
 def an_object(kind: str, **spec: Any) -> Document:
     return {"apiVersion": "konductor.io/v1", "kind": kind, "metadata": {"name": "x"}, "spec": spec}
-
-
-def ready(what: str) -> None:
-    kubectl("-n", SYSTEM, "rollout", "status", what, "--timeout=120s")
-
-
-@contextmanager
-def without_controller() -> Iterator[None]:
-    kubectl("-n", SYSTEM, "scale", "deployment/konductor-controller", "--replicas=0")
-    kubectl(
-        "-n", SYSTEM, "wait", "--for=delete", "pod", "-l", "app.kubernetes.io/component=controller", "--timeout=60s"
-    )
-    try:
-        yield
-    finally:
-        kubectl("-n", SYSTEM, "scale", "deployment/konductor-controller", "--replicas=2")
-        ready("deployment/konductor-controller")
 
 
 def test_while_the_controller_is_away_pods_arrive_and_wait_and_kubectl_shows_it_afterwards(

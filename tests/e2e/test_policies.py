@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.e2e.cluster import SYSTEM, kubectl, pod
+from tests.e2e.installation import CONTROLLER
 from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.e2e.cluster import Document, Namespace
 
-CONTROLLER = f"--as=system:serviceaccount:{SYSTEM}:konductor-controller"
 WEBHOOK = f"--as=system:serviceaccount:{SYSTEM}:konductor-webhook"
 
 

@@ -1,17 +1,12 @@
 """Releases of deploy and test compete for one mutex, judged from what their apps have printed."""
 
-import re
 from itertools import groupby
 
 from tests.e2e.cluster import SYSTEM, Namespace
-from tests.e2e.test_admission import annotated, job
-from tests.e2e.test_kinds import konductor
+from tests.e2e.pods import annotated, job
+from tests.e2e.programs import konductor
+from tests.e2e.releases import ENDS_AT_7, NOW, TOKEN, records
 from tests.support.servers import until
-
-NOW = "$(cut -d' ' -f1 /proc/uptime)"
-"""All pods share one kernel."""
-ENDS_AT_7 = {"rules": [{"action": "FailJob", "onExitCodes": {"operator": "In", "values": [7]}}]}
-TOKEN = "$(cat /var/run/konductor/grants/mutex-staging/token)"
 
 
 def objects():
@@ -30,13 +25,6 @@ def step(name, release, seconds, **more):
     )
     shape = {"completions": 2, "parallelism": 2, "completionMode": "Indexed", "podFailurePolicy": ENDS_AT_7}
     return job(f"{name}-{release}", pod, **shape)
-
-
-def records(namespace):
-    """Return release, step and token of each record of the pods that exist, in the order of their times."""
-    printed = namespace("logs", "-l", "job-name", "-c", "main", "--tail=-1", "--ignore-errors", check=False)
-    rows = re.findall(r"^record (\S+) (\S+) (\S+) (\d+)$", printed, re.MULTILINE)
-    return sorted((float(moment), *rest) for moment, *rest in rows)
 
 
 def turns(rows):

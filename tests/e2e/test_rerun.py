@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import kubectl
-from tests.e2e.test_admission import annotated
-from tests.e2e.test_admission import job as job_of
-from tests.e2e.test_bad_night import barrier, ends, job, soon
-from tests.e2e.test_kinds import STAY, eventually, konductor
+from tests.e2e.nights import barrier, ends, job, soon
+from tests.e2e.pods import annotated
+from tests.e2e.pods import job as job_of
+from tests.e2e.programs import STAY, eventually, konductor
 
 RULES = [
     {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["get", "list", "create", "delete"]},

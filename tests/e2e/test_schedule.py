@@ -15,18 +15,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.e2e.cluster import SYSTEM, Document, Namespace, kubectl, pod
-from tests.e2e.test_admission import annotated, ended
-from tests.e2e.test_objects import barrier, semaphore
-from tests.e2e.test_outages import without_controller
+from tests.e2e.cluster import Document, Namespace, kubectl, pod
+from tests.e2e.installation import without_controller
+from tests.e2e.leaders import LONG, eventually, kill_controller
+from tests.e2e.objects import barrier, semaphore
+from tests.e2e.pods import annotated, ended
 from tests.support import needs
-from tests.support.servers import until
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-LONG = 600.0
-"""Seconds for many pods on a small machine."""
+    from collections.abc import Iterator
 
 
 def gpu_job(name: str, script: str = "true", **annotations: str) -> Document:
@@ -37,10 +34,6 @@ def gpu_job(name: str, script: str = "true", **annotations: str) -> Document:
 def on(document: Document, label: str) -> Document:
     """Return the pod, which runs only on a node with this label."""
     return {**document, "spec": {**document["spec"], "nodeSelector": {label: "true"}}}
-
-
-def eventually(condition: Callable[[], object], what: str, timeout: float = 90.0) -> None:
-    until(condition, what, timeout=timeout, interval=0.3)
 
 
 def is_gated(namespace: Namespace, name: str) -> bool:
@@ -61,18 +54,6 @@ def token(namespace: Namespace, name: str) -> int:
     """Return the fencing token that a pod holds with, or 0."""
     found = namespace.get("semaphore/gpus").get("status", {}).get("holders", [])
     return next((each["token"] for each in found if each["holder"] == name), 0)
-
-
-def kill_controller() -> None:
-    """Kill the active replica of the controller."""
-    system = Namespace(SYSTEM)
-
-    def active() -> list[str]:
-        listed = system.get("semaphore/konductor-controller")["status"].get("holders", [])
-        return [each["holder"] for each in listed if system.there(f"pod/{each['holder']}")]
-
-    eventually(active, "a replica has taken over from the one that was killed before")
-    system("delete", f"pod/{active()[0]}", "--force", "--grace-period=0")
 
 
 @contextmanager

@@ -13,10 +13,10 @@ import pytest
 
 from tests.e2e.cluster import SYSTEM, Namespace, kubectl, lose_everything
 from tests.e2e.examples import history
-from tests.e2e.test_admission import annotated, ended
-from tests.e2e.test_kinds import STAY, konductor, running
-from tests.e2e.test_outages import without_controller
-from tests.e2e.test_schedule import LONG, eventually, kill_controller
+from tests.e2e.installation import without_controller
+from tests.e2e.leaders import LONG, eventually, kill_controller
+from tests.e2e.pods import annotated, ended
+from tests.e2e.programs import STAY, konductor, running
 
 PERMITS, CAP, JOBS = 4, 2, 20
 

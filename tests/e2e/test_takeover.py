@@ -10,7 +10,7 @@ import pytest
 
 from tests.docs.blocks import ROOT
 from tests.e2e.cluster import SYSTEM, Namespace, kubectl, lose_everything
-from tests.e2e.test_kinds import eventually, konductor, status
+from tests.e2e.programs import eventually, konductor, status
 
 STEPS = re.findall(r"^   kubectl (.*)$", (ROOT / "docs/clusters.md").read_text(encoding="utf-8"), re.MULTILINE)
 RESOURCES = konductor("Mutex", "schema"), konductor("Once", "migrate"), konductor("Barrier", "b", expected=1)

@@ -12,8 +12,8 @@ from konductor_webhook.injection.containers import SLIM_IMAGE
 from tests.deploy.rendering import BASE, ROOT
 from tests.docs.blocks import blocks
 from tests.e2e.cluster import SYSTEM, VERSION, install, kubectl, new_namespace, pod
-from tests.e2e.test_admission import annotated, ended, job
-from tests.e2e.test_kinds import konductor
+from tests.e2e.pods import annotated, ended, job
+from tests.e2e.programs import konductor
 from tests.support import needs
 from tests.support.servers import until
 

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from tests.e2e.cluster import lose_everything, new_namespace
-from tests.e2e.test_admission import annotated, job
-from tests.e2e.test_kinds import konductor
-from tests.e2e.test_policies import CONTROLLER
+from tests.e2e.installation import CONTROLLER
+from tests.e2e.pods import annotated, job
+from tests.e2e.programs import konductor
 from tests.recipes.apps import CONTAINER, App, runnable, soon
 from tests.recipes.pages import manifests
 

@@ -6,7 +6,7 @@ import signal
 import pytest
 
 from tests.cli.conftest import cli_on
-from tests.cli.execution.test_exec_loss import alive, gone, hold, hold_back_renewals
+from tests.cli.execution.commands import alive, gone, hold, hold_back_renewals
 from tests.support.servers import until
 
 

@@ -14,7 +14,7 @@ from konductor_core.storage.library import NAME as LIBRARY
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import EVENTS, NAMESPACES
 from tests.controller.stage import Stage, eventually
-from tests.hostile.test_namespaces import runs
+from tests.hostile.neighbours import runs
 from tests.support.tiers import SERVERS
 
 if TYPE_CHECKING:

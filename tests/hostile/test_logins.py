@@ -10,7 +10,7 @@ from konductor_core import Konductor, KonductorError
 from konductor_core.settings.redis_url import parse_redis_url
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import NAME, connected, guarded, label, rights, secret
+from tests.controller.tenants.namespaces import NAME, connected, guarded, label, rights, secret
 
 if TYPE_CHECKING:
     from tests.conftest import FreshServer

@@ -6,23 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES
 from tests.controller.stage import Stage, eventually
+from tests.hostile.neighbours import S, runs
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
 
-B, S = Kind.BARRIER, Kind.SEMAPHORE
 KEYS = ("index", "dirty", "awaited", "seq", "marker", "mirrors")
-
-
-async def runs(stage: Stage, name: str) -> None:
-    """Show that the controller still defines and shows the objects of the other namespace."""
-    await stage.api.apply(B, name, {"expected": 1})
-    await stage.shown(name, arrived=0)
-    await stage.konductor.barrier(name).arrive("x")
-    await stage.shown(name, phase="Open")
 
 
 @pytest.mark.parametrize("member", ["junk/x", "junk", "", "semaphore/", "semaphore/../x", "semaphore/\n", "a/b/c/d"])

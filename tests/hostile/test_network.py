@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from tests.controller.emulation.api import NAMESPACES, POLICIES
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, label
+from tests.controller.tenants.namespaces import connected, label
 
 if TYPE_CHECKING:
     from tests.support.servers import Server

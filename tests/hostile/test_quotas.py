@@ -18,7 +18,7 @@ from konductor_core.settings.redis_url import with_user
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, PODS
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import NAME, connected, guarded, label, usable
+from tests.controller.tenants.namespaces import NAME, connected, guarded, label, usable
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor
-from tests.library.test_unlocking import in_a_thread
+from tests.library.threads import in_a_thread
 from tests.support.servers import PATIENCE
 
 

@@ -4,11 +4,11 @@ import asyncio
 import gc
 import pickle
 import weakref
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor, Unavailable
+from tests.library.threads import in_a_thread
 from tests.support.servers import PATIENCE
 
 PAIRS = [
@@ -20,11 +20,6 @@ PAIRS = [
     ("once", "begin", "complete"),
     ("once", "begin", "fail"),
 ]
-
-
-def in_a_thread(work):
-    with ThreadPoolExecutor() as pool:
-        return pool.submit(work).result()
 
 
 @pytest.mark.parametrize("holder", [None, "service"])

@@ -12,7 +12,7 @@ import pytest
 
 from koncli.execution.processes import descendants
 from konductor_core.values.amounts import mode_of
-from tests.local.control.test_annotated import PIPELINES, after_waiters, k, moments, run_on
+from tests.local.control.annotated import PIPELINES, after_waiters, k, moments, run_on
 from tests.support.past import decided
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ import yaml
 from konductor_core.airflow import DAY
 from konductor_core.values.durations import SECOND, to_ms
 from tests.docs.blocks import PAGES, blocks
-from tests.local.control.test_annotated import annotated
+from tests.local.control.annotated import annotated
 from tests.local.running import bare_pod, job, konductor
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from konductor_core.values.amounts import MODE_PERMITS
-from tests.races.test_checker import created, ended, granted, queued, released
+from tests.races.events import created, ended, granted, queued, released
 from tests.support.checker import check_permits
 from tests.support.checker_clients import Line, backwards
 from tests.support.checker_latches import check_completions, check_gate, check_waitgroup

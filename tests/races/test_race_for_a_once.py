@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.races.test_race_for_permits import FOREVER_MS
+from tests.races.victims import FOREVER_MS
 from tests.support.checker import Rules, check_permits
 from tests.support.checker_latches import check_completions
 from tests.support.servers import until

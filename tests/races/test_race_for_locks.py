@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.values.amounts import MODE_PERMITS
-from tests.races.test_race_for_permits import FOREVER_MS, holder_of, victim_among
+from tests.races.victims import FOREVER_MS, holder_of, victim_among
 from tests.support.checker import LATE_MS, Rules, check_permits
 from tests.support.checker_clients import check_beliefs
 from tests.support.history import server_ms

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.races.victims import FOREVER_MS, holder_of, victim_among
 from tests.support.checker import LATE_MS, Rules, check_permits
 from tests.support.checker_clients import check_beliefs
 from tests.support.history import server_ms
-from tests.support.servers import PATIENCE, until
+from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from tests.races.conftest import Lag, Place
@@ -28,22 +29,6 @@ GRANTS = 25
 KILLS = 12
 WAITERS_KILLED = 3
 """Of the first victims. Each costs a claim window, in which its grant blocks permits."""
-FOREVER_MS = 1 << 52
-
-
-def holder_of(worker: Worker) -> str:
-    """The holder of a racer's last request."""
-    return next((line["holder"] for line in reversed(worker.lines) if line["op"] == "asks"), "")
-
-
-def is_holding(worker: Worker) -> bool:
-    return bool(worker.lines) and worker.lines[-1]["op"] in {"held", "renewed"}
-
-
-def victim_among(racing: list[Worker], chance: random.Random, *, holding: bool) -> Worker:
-    candidates = [racer for racer in chance.sample(racing, len(racing)) if not racer.over.is_set()]
-    until(lambda: any(is_holding(racer) == holding for racer in candidates), "somebody can be killed")
-    return next((racer for racer in candidates if is_holding(racer) == holding), candidates[0])
 
 
 def test_never_more_than_the_permits_live_while_racers_are_killed(place: Place, lag: Lag) -> None:

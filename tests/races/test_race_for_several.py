@@ -12,7 +12,7 @@ import pytest
 
 from konductor_core.values.amounts import MODE_PERMITS
 from tests.races.conftest import NAMESPACE
-from tests.races.test_race_for_permits import holder_of, victim_among
+from tests.races.victims import holder_of, victim_among
 from tests.support.checker import Rules, check_permits
 from tests.support.checker_several import Amounts, Sample, check_several, check_visible
 from tests.support.servers import until

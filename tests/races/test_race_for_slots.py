@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from konductor_core import Konductor, WouldBlock
-from tests.races.test_race_for_permits import holder_of, victim_among
+from tests.races.victims import holder_of, victim_among
 from tests.support.checker_clients import check_beliefs
 from tests.support.sentinels import SentinelSet
 from tests.support.servers import PATIENCE, until

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from tests.controller.objects.test_argo_cd import health
+from tests.controller.objects.argo_cd import health
 from tests.recipes.apps import runnable, soon
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ import pytest
 
 from konductor_core import Konductor, WouldBlock
 from tests.releases.conftest import SECOND
-from tests.releases.test_side_by_side import koncli
+from tests.releases.programs import koncli
 from tests.support.servers import until
 
 if TYPE_CHECKING:

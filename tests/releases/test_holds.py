@@ -2,31 +2,20 @@
 
 import pytest
 
-from konductor_core import Konductor, LeaseLost
+from konductor_core import LeaseLost
 from konductor_core.flows import holds
-from konductor_core.values.members import PodRole
-from tests.releases.test_members import mutex, old, pytestmark
+from tests.releases.conftest import FIFTH, FOURTH
+from tests.releases.programs import RUN, k, mutex, new_pod, old
 
-__all__ = ["mutex", "old", "pytestmark"]
+__all__ = ["k", "mutex", "old"]
 
-RUN = "barrier/tested/v1"
-
-
-@pytest.fixture
-def k(server):
-    with Konductor(server.url, namespace="etl") as client:
-        yield client
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FOURTH, FIFTH], indirect=True)]
 
 
 def old_pod(old):
     token = old(f"(lease := k.as_pod(is_hold=True).mutex('m').lock(holder={RUN!r}, timeout=0)).token")
     old("lease.release()")
     return int(token)
-
-
-def new_pod(k):
-    with k.as_pod(is_hold=True, role=PodRole("test", run="v1")).mutex("m").lock(holder=RUN, timeout=0) as lease:
-        return lease.token
 
 
 def test_pods_of_both_releases_have_one_token_and_a_later_step_is_not_taken_for_the_first(old, mutex, k):

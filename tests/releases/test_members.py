@@ -1,44 +1,16 @@
 """Clients of the releases that have members share a holder with the present ones."""
 
-import os
-import subprocess
-import sys
 from contextlib import ExitStack
 
 import pytest
 
 from konductor_core import Konductor
 from tests.releases.conftest import FIFTH, FOURTH
+from tests.releases.programs import mutex, old
+
+__all__ = ["mutex", "old"]
 
 pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FOURTH, FIFTH], indirect=True)]
-
-OLD = """
-import importlib, sys, konductor_core
-k = konductor_core.Konductor(sys.argv[1], namespace="etl", holder="job")
-names = {"k": k, "mutex": k.mutex("m"), "import_module": importlib.import_module}
-for line in sys.stdin:
-    print(eval(line, names), flush=True)
-"""
-
-
-@pytest.fixture
-def old(past, server):
-    """Yield a function that evaluates an expression in a program of the release."""
-
-    def evaluate(expression):
-        print(expression, file=program.stdin, flush=True)
-        return program.stdout.readline().strip()
-
-    command, env = [sys.executable, "-P", "-c", OLD, server.url], {"PATH": os.environ["PATH"], "PYTHONPATH": past}
-    with subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
-        yield evaluate
-
-
-@pytest.fixture
-def mutex(server):
-    with Konductor(server.url, namespace="etl", holder="job") as k:
-        k.mutex("m").define("1h")
-        yield k.mutex("m")
 
 
 def end(lease):

@@ -8,11 +8,9 @@ from konductor_core import LeaseLost
 from konductor_core.flows import holds
 from konductor_core.flows.opening import gates
 from konductor_core.gates.evaluate import judge
+from tests.releases.comparing import lost
 from tests.releases.conftest import FIFTH
-from tests.releases.test_holds import RUN, k, new_pod
-from tests.releases.test_members import old
-from tests.releases.test_side_by_side import koncli
-from tests.releases.test_stored import lost
+from tests.releases.programs import RUN, k, koncli, new_pod, old
 from tests.support.servers import until
 
 __all__ = ["k", "old"]

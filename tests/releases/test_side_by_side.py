@@ -6,45 +6,30 @@ import asyncio
 import os
 import subprocess
 import sysconfig
-from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core import Konductor
 from konductor_core.storage import acl
 from konductor_core.storage.library import SOURCE
 from konductor_core.values.identity import Kind
-from tests.cli.running import Cli
 from tests.controller.emulation import pods
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
 from tests.controller.installation.clusters import refusal
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, secret
+from tests.controller.tenants.namespaces import connected, secret
 from tests.docs.blocks import ROOT
 from tests.releases.conftest import FIFTH, FIRST, FOURTH, SECOND, THIRD
+from tests.releases.programs import koncli
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from pathlib import Path
 
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
 pytestmark = pytest.mark.extended
-
-
-@contextmanager
-def koncli(url: str, path: str, folder: Path) -> Iterator[Cli]:
-    """Yield koncli with the code of a PYTHONPATH: the present one if that is empty. Only `start` uses it."""
-    env = {"PATH": os.environ["PATH"], "PYTHONPATH": path, "KONDUCTOR_REDIS_URL": url, "KONDUCTOR_NAMESPACE": "etl"}
-    with Konductor(url, namespace="etl") as k:
-        cli = Cli(env, folder, k)
-        try:
-            yield cli
-        finally:
-            cli.close()
 
 
 @pytest.mark.parametrize("holder_is_old", [True, False])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -13,24 +13,12 @@ from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
 from tests.scripts.audit import assert_only_passing_keys
 from tests.scripts.bench import ODD_NAMES
+from tests.scripts.latches import arrive, wait
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench
 
 SECOND = 1_000
-
-
-def arrive(bench: Bench, request: str, arrival: str) -> list[Any]:
-    """Arrive past the library, with a request id of the test's own."""
-    reply: list[Any] = bench.fcall("barrier_arrive", bench.keys("b", Kind.BARRIER).meta, request, arrival)
-    return reply
-
-
-def wait(bench: Bench, request: str, holder: str = "w", cycle: int = 0, epoch: str = "") -> list[Any]:
-    """Wait past the library: one look."""
-    keys = bench.keys("b", Kind.BARRIER).meta
-    reply: list[Any] = bench.fcall("barrier_wait", keys, request, holder, cycle, epoch, "- w")
-    return reply
 
 
 # ------------------------------------------------------------ arriving

@@ -10,10 +10,10 @@ import pytest
 from konductor_core.errors import KonductorError
 from konductor_core.storage import keys as layout
 from konductor_core.storage.library import OPERATIONS, SOURCE
+from tests.scripts.arguments import ARGUMENTS, kind_of
 from tests.scripts.bench import NAMESPACE, Bench
 from tests.scripts.conftest import real_bench
-from tests.scripts.test_shares import crowd
-from tests.scripts.test_state import ARGUMENTS, kind_of
+from tests.scripts.crowds import crowd
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,8 +8,8 @@ from konductor_core.flows.acquisition import permits
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.members import JobStamp, PodRole
 from tests.scripts.bench import NAMESPACE
-from tests.scripts.test_conflicts import mutex_with, of_job
-from tests.scripts.test_hold_records import lose_data, works
+from tests.scripts.conflicts import mutex_with, of_job
+from tests.scripts.holds import lose_data, runs
 
 TIME = 1_700_000_000_000
 NEWEST_WINS = ["KeepNewest", "Replace"]
@@ -57,7 +57,7 @@ def test_the_jobs_of_a_hold_do_not_supersede_each_other(bench, on_conflict, seco
 @pytest.mark.parametrize("on_conflict", POLICIES)
 def test_a_job_does_not_lose_to_its_own_hold_after_the_barrier_has_opened(bench, on_conflict):
     mutex = mutex_with(bench, on_conflict)
-    works(step(bench, "v1", 1))
+    runs(step(bench, "v1", 1))
     assert step(bench, "v1", 5, name="test").wait().granted
     end_holds(bench, "Opened")
     assert (of_job(bench, 5, "second").wait().code, losers(mutex)) == (Code.QUEUED, [])
@@ -75,15 +75,15 @@ def test_a_job_does_not_lose_to_its_own_hold_after_the_barrier_has_opened(bench,
 )
 def test_a_hold_keeps_its_age_while_its_run_can_continue(bench, run, outcome, is_old):
     mutex_with(bench, "KeepNewest")
-    works(step(bench, run, 1))
+    runs(step(bench, run, 1))
     end_holds(bench, outcome)
-    works(of_job(bench, 2))
+    runs(of_job(bench, 2))
     assert step(bench, run, 3).wait().code == (Code.SUPERSEDED if is_old else Code.GRANTED)
 
 
 def test_a_status_foresees_the_age_of_a_hold(bench):
     mutex = mutex_with(bench, "KeepNewest")
-    works(step(bench, "v1", 1))
+    runs(step(bench, "v1", 1))
     of_job(bench, 2).wait()
     assert not mutex.status().would_supersede(TIME + 1_000, "barrier/b/v1"), "it still has the mutex"
     end_holds(bench, "Failed")
@@ -95,7 +95,7 @@ def test_a_status_foresees_the_age_of_a_hold(bench):
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_the_retry_of_a_task_is_as_old_as_its_first_try(bench, on_conflict, is_restored):
     mutex = mutex_with(bench, on_conflict)
-    works(task(bench, "v1", 1))
+    runs(task(bench, "v1", 1))
     assert task(bench, "v2", 2).wait().granted
     if is_restored:
         lose_data(bench, mutex)
@@ -147,7 +147,7 @@ def test_of_the_requests_that_have_piled_up_one_runs_under_skip(bench, cause):
         bench.clock.advance(2_000)
     else:
         mutex.resume()
-    works(requests[0])
+    runs(requests[0])
     assert [request.wait().winner for request in requests[1:]] == ["a", "a"]
     assert sorted(losers(mutex)) == ["b", "c"]
 
@@ -159,7 +159,7 @@ def test_a_request_that_queues_at_another_object_loses_at_once(bench, on_conflic
     other.lock()
     elsewhere = of_job(bench, 1, "a", "mutex/x", "mutex/y")
     assert (elsewhere.wait().object, mutex.status().waiting) == ("mutex/y", 0)
-    works(of_job(bench, 2))
+    runs(of_job(bench, 2))
     assert (other.status().waiting, "look" in elsewhere.messages()) == (0, True)
     assert elsewhere.wait().winner == "job2-a"
 
@@ -181,8 +181,8 @@ def test_an_outdated_holder_is_stopped_without_a_call_of_the_waiter(bench, cause
 
 def test_a_retry_that_waited_for_a_restore_is_judged_before_it_is_granted(bench, monkeypatch):
     mutex = mutex_with(bench, "KeepNewest")
-    works(task(bench, "v1", 1))
-    works(task(bench, "v2", 2))
+    runs(task(bench, "v1", 1))
+    runs(task(bench, "v2", 2))
     retry, flush = task(bench, "v1", 3), bench.client.flushall
     monkeypatch.setattr(bench.client, "flushall", lambda: (flush(), retry.wait()))
     lose_data(bench, mutex)

@@ -8,7 +8,7 @@ import pytest
 
 from konductor_core.errors import BarrierFailed, WaitTimeout
 from konductor_core.storage.reply_codes import Code
-from tests.scripts.test_barrier import arrive, wait
+from tests.scripts.latches import arrive, wait
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench

@@ -7,7 +7,7 @@ from konductor_core.flows.maintenance import upkeep
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.core.work.bodies import asked, indexed, job
-from tests.core.work.test_roster import counted
+from tests.core.work.counting import counted
 from tests.ui.serving import listen
 
 GANG = asked(arrive_on="start", wait_barrier="b")

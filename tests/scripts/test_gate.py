@@ -13,21 +13,13 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import UNATTENDED_AFTER, WAITER_TTL
 from konductor_core.values.identity import Kind
 from tests.scripts.audit import assert_only_passing_keys
+from tests.scripts.latches import JOB, gate
 from tests.support.looking import look
 
 if TYPE_CHECKING:
-    from konductor_core.handles._sync.latches import Gate
     from tests.scripts.bench import Bench
 
-JOB = "job/migrate"
 HOME = "team"
-
-
-def gate(bench: Bench, *conditions: str, name: str = "g", timeout: str | None = None) -> Gate:
-    """Return a gate that exists, with these conditions."""
-    found = bench.k.gate(name)
-    found.define(conditions, timeout)
-    return found
 
 
 def evaluate(bench: Bench, name: str = "g", **jobs: str) -> bool:

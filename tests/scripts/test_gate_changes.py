@@ -9,7 +9,7 @@ from konductor_core.flows.maintenance.installation import inherit_objects
 from konductor_core.flows.maintenance.upkeep import count_waiter
 from konductor_core.flows.reading.scenes import read_failed_waits
 from konductor_core.values.identity import Kind
-from tests.scripts.test_gate import JOB, gate
+from tests.scripts.latches import JOB, gate
 from tests.support.looking import look
 
 

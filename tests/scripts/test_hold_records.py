@@ -3,29 +3,16 @@
 import pytest
 
 from konductor_core import LeaseLost, WouldBlock
-from konductor_core.controller.objects.projection import project
-from konductor_core.controller.objects.restore import recover, recover_keyed
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
-from konductor_core.flows.maintenance import restore
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
-from konductor_core.values.members import JobStamp, PodRole
+from konductor_core.values.members import JobStamp
 from tests.scripts.bench import NAMESPACE
-from tests.scripts.test_holds import RUN, member, mutex, tended
+from tests.scripts.holds import RUN, lose_data, mutex, pod, record, runs, tended
 
 __all__ = ["mutex"]
-
-
-def pod(bench, name, *objects, job=None, **role):
-    """Return the request of the pod `step` or `step-2`."""
-    return member(bench, name, *objects, job=job, role=PodRole(name.partition("-")[0], **{"run": "r1", **role}))
-
-
-def works(request):
-    assert request.wait().granted
-    request.leave()
 
 
 def end(bench, outcome="Failed"):
@@ -33,21 +20,9 @@ def end(bench, outcome="Failed"):
 
 
 def failed_run(bench, *objects, **role):
-    works(pod(bench, "deploy", *objects, **role))
-    works(pod(bench, "test", *objects, **role))
+    runs(pod(bench, "deploy", *objects, **role))
+    runs(pod(bench, "test", *objects, **role))
     end(bench)
-
-
-def record(lock):
-    return next(hold for hold in lock.status().holds if hold.holder == RUN)
-
-
-def lose_data(bench, lock):
-    status = lock.status()
-    document = project(status, {}, 1, keys=lock.keys() if status.spec.keyed else None)
-    bench.client.flushall()
-    state, _ = (recover_keyed if status.spec.keyed else recover)(document, status.spec)
-    bench.k.driver.run(restore.restore(bench.keys(), status.spec, {}, "cli", state))
 
 
 def test_a_record_begins_in_the_queue_and_outlives_the_lease(bench, mutex):
@@ -57,7 +32,7 @@ def test_a_record_begins_in_the_queue_and_outlives_the_lease(bench, mutex):
     assert (waiting.state, waiting.run, waiting.lock) == ("waiting", "r1", "mutex/x")
     bench.clock.advance(1_000)
     rival.release()
-    works(deploy)
+    runs(deploy)
     assert (record(mutex).state, [known.state for known in record(mutex).pods]) == ("active", ["left"])
     end(bench, "Opened")
     hold = record(mutex)
@@ -154,7 +129,7 @@ def test_the_first_step_begins_the_run_anew_and_the_error_names_that_way(bench, 
     with pytest.raises(LeaseLost, match="mutex/x went to v2") as raised:
         bench.k.driver.run(permits.acquire(pod(bench, "test-2").spec, 0))
     assert raised.value.hint.startswith(f"koncli rerun {RUN} -n {NAMESPACE} --from-start")
-    works(pod(bench, "deploy-2"))
+    runs(pod(bench, "deploy-2"))
     assert pod(bench, "test-3").wait().granted
 
 
@@ -164,7 +139,7 @@ def test_a_rival_that_is_ahead_in_the_queue_comes_between_too(bench, mutex):
     rival, rerun = bench.ask("v2"), pod(bench, "test-2")
     assert rival.wait().code == rerun.wait().code == Code.QUEUED
     mutex.resume()
-    works(rival)
+    runs(rival)
     assert rerun.wait().code == Code.LOST
     rerun.cancel()
     assert mutex.status().phase == "Unlocked"
@@ -192,7 +167,7 @@ def test_a_run_continues_only_on_its_own_slot(bench, rivals, slots, continues):
 @pytest.mark.parametrize("anew", [False, True])
 @pytest.mark.parametrize("has_rival", [False, True])
 def test_a_lost_hold_starts_again_without_a_job(bench, mutex, has_rival, anew):
-    works(pod(bench, "deploy"))
+    runs(pod(bench, "deploy"))
     known = tended(bench)
     mutex.force_release(RUN)
     lose_data(bench, mutex)
@@ -207,7 +182,7 @@ def test_a_lost_hold_starts_again_without_a_job(bench, mutex, has_rival, anew):
 @pytest.mark.parametrize("earlier_pods", [0, 1, 30])
 def test_only_a_hold_that_has_never_run_gives_way(bench, mutex, earlier_pods):
     for number in range(earlier_pods):
-        works(pod(bench, f"deploy-{number}"))
+        runs(pod(bench, f"deploy-{number}"))
     stuck, rival, successor = pod(bench, "test-1"), bench.ask("rival"), pod(bench, "report")
     stuck.wait()
     rival.wait()
@@ -227,7 +202,7 @@ def test_deleting_the_key_of_a_run_ends_its_hold(bench, mutex, change, verdict):
 
     bench.barrier(2, "tested", timeout="1h", keyed=True)
     key = bench.k.barrier("tested", key="r1")
-    works(pod(bench, "deploy"))
+    runs(pod(bench, "deploy"))
     assert judged() == "keep"
     getattr(key, change.split()[0])()
     if "use" in change:
@@ -235,7 +210,7 @@ def test_deleting_the_key_of_a_run_ends_its_hold(bench, mutex, change, verdict):
     assert judged() == verdict
     end(bench, "Deleted")
     bench.clock.advance(1_000)
-    works(pod(bench, "deploy-2"))
+    runs(pod(bench, "deploy-2"))
     assert judged() == "keep"
 
 

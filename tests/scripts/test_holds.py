@@ -10,35 +10,9 @@ from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.members import JobStamp
 from tests.scripts.bench import NAMESPACE
+from tests.scripts.holds import RUN, member, mutex, tended, works
 
-RUN = "barrier/tested/r1"
-
-
-@pytest.fixture
-def mutex(bench):
-    bench.kind = Kind.MUTEX
-    bench.k.mutex("x").define("30s")
-    return bench.k.mutex("x")
-
-
-def member(bench, name, *objects, holder=RUN, **terms):
-    return bench.pod(name, holder, *objects, is_hold=True, **terms)
-
-
-def works(bench, name, *objects, **terms):
-    """Let a pod acquire and end; return its tokens."""
-    pod = member(bench, name, *objects, **terms)
-    tokens = pod.wait().tokens
-    pod.leave()
-    return tokens
-
-
-def tended(bench, holder=RUN):
-    """Return a hold as a controller has it after one renewal."""
-    known = {}
-    bench.k.driver.run(holds.list_holds(NAMESPACE, known))
-    bench.k.driver.run(holds.renew(known[holder]))
-    return known[holder]
+__all__ = ["mutex"]
 
 
 def test_the_token_stays_the_same_between_pods_while_the_controller_renews(bench, mutex):

@@ -8,29 +8,19 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AlreadyDone, LeaseLost
-from konductor_core.controller.objects.restore import recover
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.flows.maintenance.restore import RecoveredState
 from konductor_core.models import BarrierSpec, GateStatus, SemaphoreSpec
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
+from tests.scripts.restoring import OWNER, remains, restore
 from tests.support.looking import look
 from tests.support.servers import until
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench
 
-OWNER = "cr/uid-1"
 SECOND = 1_000
-
-
-def remains(status):
-    """Return what a status tells of its object."""
-    return recover(status.to_dict(), status.spec)[0]
-
-
-def restore(bench: Bench, spec: SemaphoreSpec, what) -> bool:
-    return bench.k.driver.run(recovery.restore(bench.keys(), spec, {"a": "b"}, OWNER, what))
 
 
 def restore_barrier(bench: Bench, spec: BarrierSpec, what) -> bool:

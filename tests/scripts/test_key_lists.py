@@ -8,7 +8,7 @@ from konductor_core.flows.reading import snapshots
 from konductor_core.storage.keys import keys_limit
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
-from tests.scripts.test_keys import USES, define, parts, read_keys
+from tests.scripts.keyed import USES, define, parts, read_keys
 
 SECOND = 1_000
 HOUR = 3_600 * SECOND

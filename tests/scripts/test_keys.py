@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -26,40 +26,17 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
 from tests.scripts.audit import assert_only_passing_keys, keys_without_ttl
 from tests.scripts.bench import NAMESPACE, ODD_NAMES, Request
+from tests.scripts.keyed import USES, define, parts, read_keys
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from konductor_core.flows.protocol.steps import Progress
-    from konductor_core.flows.reading.snapshots import KeysStatus
     from tests.scripts.bench import Bench
 
 SECOND = 1_000
 HOUR = 3_600 * SECOND
 DAY = 24 * HOUR
 
-USES: dict[str, Callable[[Konductor], object]] = {
-    "semaphore": lambda k: k.semaphore("x", key="new").acquire(timeout=0),
-    "rwmutex": lambda k: k.rwmutex("x", key="new").read(timeout=0),
-    "barrier": lambda k: k.barrier("x", key="new").arrive("a"),
-    "waitgroup": lambda k: k.waitgroup("x", key="new").add("a"),
-    "gate": lambda k: k.gate("x", key="new").open(),
-    "once": lambda k: k.once("x", key="new").begin(timeout=0),
-}
 WAITS = ("barrier", "waitgroup", "gate", "once")
-
-
-def define(bench: Bench, kind: str, name: str = "x", **spec: Any) -> Any:
-    """Define a keyed object of any kind, and return its handle."""
-    handle = getattr(bench.k, kind)(name)
-    needs = {"semaphore": {"permits": 1}, "barrier": {"expected": 2}}.get(kind, {})
-    handle.define(**needs | {"keyed": True} | spec)
-    return handle
-
-
-def parts(bench: Bench, key: str = "new") -> list[str]:
-    """Return the keys in Redis that have the state of a key."""
-    return [each for each in bench.all_keys() if f"/{key}" in each and ":did:" not in each]
 
 
 def ask(bench: Bench, holder: str, *refs: str, ttl_ms: int | None = None) -> Request:
@@ -68,11 +45,6 @@ def ask(bench: Bench, holder: str, *refs: str, ttl_ms: int | None = None) -> Req
         ObjectKeys(NAMESPACE, Kind.parse(kind), name, key) for kind, name, key in (r.split("/") for r in refs)
     )
     return Request(bench, AcquireRequest(objects, (1,) * len(refs), holder, ttl_ms=ttl_ms, owner=Owner()))
-
-
-def read_keys(bench: Bench, kind: str, **limits: Any) -> KeysStatus:
-    keys = ObjectKeys(NAMESPACE, Kind.parse(kind), "x")
-    return bench.k.driver.run(snapshots.read_keys(keys, **{"busiest": 10, "latest": 10, "items": 10} | limits))
 
 
 # -------------------------------------------------------------- first use

@@ -5,8 +5,7 @@ import pytest
 from konductor_core import InvalidInput, LeaseLost
 from konductor_core.models import SPECS
 from konductor_core.values.identity import Kind
-from tests.scripts.test_hold_records import lose_data, pod, record, works
-from tests.scripts.test_holds import tended
+from tests.scripts.holds import lose_data, pod, record, runs, tended
 
 
 @pytest.fixture
@@ -94,7 +93,7 @@ def test_a_retry_of_the_same_holder_queues_behind_the_waiters(bench, mutex):
 
 
 def test_a_hold_ends_with_its_pods_and_its_run_does_not_continue_after_another(bench, mutex):
-    works(pod(bench, "deploy"))
+    runs(pod(bench, "deploy"))
     minutes(bench, 6)
     tended(bench)
     test = pod(bench, "test")
@@ -103,13 +102,13 @@ def test_a_hold_ends_with_its_pods_and_its_run_does_not_continue_after_another(b
     assert not bench.pod("r", "rival").attempt().granted
     assert (record(mutex).outcome, record(mutex).is_done) == ("MaxHoldExceeded", False)
     test.leave()
-    works(bench.pod("r", "rival"))
+    runs(bench.pod("r", "rival"))
     assert pod(bench, "test-2").wait().overtaken_by == "rival"
     assert pod(bench, "deploy-2").wait().granted
 
 
 def test_an_idle_hold_ends_at_once_and_its_next_step_gets_a_new_lease(bench, mutex):
-    works(pod(bench, "deploy"))
+    runs(pod(bench, "deploy"))
     token = mutex.status().first.token
     minutes(bench, 10)
     assert mutex.status().holders == ()

@@ -13,7 +13,7 @@ from konductor_core.explain.past.load import load
 from konductor_core.flows.reading.scenes import read_scene
 from tests.scripts.bench import NAMESPACE
 from tests.scripts.machine import profile, try_out
-from tests.scripts.test_model_semaphore import SemaphoreMachine
+from tests.scripts.machine_semaphore import SemaphoreMachine
 
 if TYPE_CHECKING:
     from tests.support.servers import Server

@@ -13,8 +13,8 @@ from konductor_core.errors import NotFound
 from konductor_core.models import SemaphoreSpec
 from tests.scripts.audit import assert_only_passing_keys
 from tests.scripts.machine import profile, try_out
+from tests.scripts.machine_semaphore import SPECS, SemaphoreMachine
 from tests.scripts.model_semaphore import SemaphoreModel, Wish
-from tests.scripts.test_model_semaphore import SPECS, SemaphoreMachine
 
 if TYPE_CHECKING:
     from tests.support.servers import Server

@@ -11,7 +11,7 @@ from konductor_core.values.amounts import MODE_PERMITS
 from konductor_core.values.durations import MAX_BYPASS
 from konductor_core.values.identity import Kind
 from tests.scripts.machine import profile, try_out
-from tests.scripts.test_model_semaphore import SemaphoreMachine
+from tests.scripts.machine_semaphore import SemaphoreMachine
 
 if TYPE_CHECKING:
     from tests.support.servers import Server

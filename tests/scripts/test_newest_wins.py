@@ -8,7 +8,7 @@ from konductor_core.values.durations import rfc3339
 from konductor_core.values.members import JobStamp
 from konductor_core.work.schedules import SCHEDULED
 from tests.cli.rerun.given import job_of, spec_of
-from tests.scripts.test_conflicts import mutex_with
+from tests.scripts.conflicts import mutex_with
 
 TIME = 1_700_000_000_000
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -11,6 +11,7 @@ from konductor_core.storage import keys as layout
 from konductor_core.values.durations import DIRTY_TTL
 from konductor_core.values.identity import Kind
 from tests.scripts.bench import NAMESPACE
+from tests.scripts.channels import Channel
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,24 +19,6 @@ if TYPE_CHECKING:
     from tests.scripts.bench import Bench
 
 DIRTY = layout.dirty(NAMESPACE)
-
-
-class Channel:
-    """A subscription, and what it has heard."""
-
-    def __init__(self, bench: Bench, name: str) -> None:
-        self._pubsub: Any = bench.client.pubsub()
-        self._pubsub.subscribe(name)
-        assert self._read()["type"] == "subscribe"
-
-    def _read(self) -> Any:
-        return self._pubsub.get_message(timeout=0.2)
-
-    def heard(self) -> list[str]:
-        found = []
-        while message := self._read():
-            found.append(message["data"])
-        return found
 
 
 def setup(bench: Bench) -> None:

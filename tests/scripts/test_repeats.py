@@ -6,7 +6,7 @@ from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.maintenance.upkeep import Expected, Repeat
 from konductor_core.models.failures import Failure
 from konductor_core.values.identity import Kind
-from tests.scripts.test_participants import BOTH, FIRST, SECOND, count, latch, pod
+from tests.scripts.participants import BOTH, FIRST, SECOND, count, latch, pod
 
 LATER = 2**50
 

@@ -11,7 +11,7 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from konductor_core.work.superseded import with_followers
 from tests.core.work.bodies import CREATED, job
-from tests.core.work.test_roster import counted
+from tests.core.work.counting import counted
 
 
 @pytest.mark.parametrize(

@@ -7,14 +7,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from konductor_core.errors import Impossible, NotShared, WouldBlock
-from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.flows.maintenance import guests
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values.process import Owner
 from tests.scripts.audit import assert_shares_agree
 from tests.scripts.bench import NAMESPACE, UID
-from tests.scripts.test_import import remains, restore
-from tests.scripts.test_parked import Parked
+from tests.scripts.crowds import crowd
+from tests.scripts.parked import Parked
+from tests.scripts.restoring import remains, restore
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench, Request
@@ -33,15 +32,6 @@ def is_refused(bench: Bench, holder: str, **how: Any) -> bool:
 
 def uses(bench: Bench, name: str = "x") -> list[tuple[str, int, int]]:
     return [(each.namespace, each.in_use, each.waiting) for each in bench.k.semaphore(name).status().namespaces]
-
-
-def crowd(bench: Bench, namespace: str, count: int, permits: int = 1) -> None:
-    """Queue so many requests of a namespace, which nobody looks after."""
-    with bench.client.pipeline(transaction=False) as pipe:
-        for number in range(count):
-            call = AcquireRequest((bench.keys(),), (permits,), f"@{namespace}/w{number}", owner=Owner()).call("wait")
-            pipe.fcall(call.function, 1, call.key, *call.args)
-        assert {reply[0] for reply in pipe.execute()} == {Code.QUEUED}
 
 
 def invite(bench: Bench, *namespaces: str) -> None:

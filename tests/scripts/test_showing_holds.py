@@ -10,7 +10,7 @@ from konductor_core.models.failures import Failure
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
 from tests.scripts.bench import NAMESPACE
-from tests.scripts.test_holds import RUN, mutex, tended, works
+from tests.scripts.holds import RUN, mutex, tended, works
 
 __all__ = ["mutex"]
 

@@ -10,7 +10,7 @@ from konductor_core.storage import keys as layout
 from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.identity import Kind
 from tests.scripts.bench import NAMESPACE
-from tests.scripts.test_notes import Channel
+from tests.scripts.channels import Channel
 
 if TYPE_CHECKING:
     from collections.abc import Callable

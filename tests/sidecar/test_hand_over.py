@@ -7,19 +7,10 @@ import pytest
 from konductor_core.values.clock import boot_id
 from konductor_sidecar import hand_over
 from konductor_sidecar.volume import Grant, Volume, boot_ms
+from tests.sidecar.leases import ACQUIRE, holders, renews
 from tests.support.servers import until
 
-ACQUIRE = ("acquire", "semaphore/load", "--hand-over")
 KEEPERS = [("--before-acquire",), ("--before-acquire", "--api", "--no-loopback")]
-
-
-def holders(pod):
-    return [holder.holder for holder in pod.k.semaphore("load").status().holders]
-
-
-def renews(pod):
-    before = pod.k.semaphore("load").status().counters["renewals"]
-    until(lambda: pod.k.semaphore("load").status().counters["renewals"] > before, "the keeper renews")
 
 
 @pytest.mark.parametrize("options", KEEPERS)

@@ -9,7 +9,7 @@ import pytest
 
 from konductor_core.values.members import ACQUIRE_IN_KEEPER
 from konductor_sidecar import relay
-from tests.sidecar.test_hand_over import ACQUIRE, holders, renews
+from tests.sidecar.leases import ACQUIRE, holders, renews
 from tests.support.servers import PATIENCE, until
 
 KEEP = ("keep", "--before-acquire")

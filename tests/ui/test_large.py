@@ -9,22 +9,16 @@ from playwright.sync_api import expect
 
 from koncli.ui.namespaces import FOLLOWED
 from konductor_core import Konductor
+from tests.ui.pages import commands
 from tests.ui.serving import crowd, deadlock, serve
 
 if TYPE_CHECKING:
-    import redis
     from playwright.sync_api import BrowserContext, Page
 
     from tests.cli.running import Cli
     from tests.support.servers import Server
 
 pytestmark = pytest.mark.extended
-
-
-def commands(client: redis.Redis) -> tuple[float, int]:
-    """Return the server's time in seconds, and how many commands it has processed."""
-    seconds, microseconds = client.time()
-    return seconds + microseconds / 1e6, client.info("stats")["total_commands_processed"]
 
 
 def test_two_thousand_objects_can_be_searched_and_cost_redis_few_commands(

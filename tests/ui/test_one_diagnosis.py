@@ -14,7 +14,7 @@ from konductor_core.flows.protocol.steps import Command
 from konductor_core.flows.reading import scenes
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.storage import keys as layout
-from tests.core.test_incidents import INCIDENTS
+from tests.core.explain.live.incidents import INCIDENTS
 from tests.support.servers import until
 from tests.ui.serving import hold, listen, queue
 

@@ -19,7 +19,7 @@ from koncli.ui.views.load import chart
 from konductor_core import Konductor
 from konductor_core.flows.reading.scenes import NamespaceSnapshot, read_scene
 from konductor_core.values.identity import ObjectRef
-from tests.core.test_history import EVENTS, OBJECTS
+from tests.core.explain.past.events import EVENTS, OBJECTS
 from tests.support.past import remember
 from tests.support.scenes import MINUTE, NOW, barrier, mutex
 from tests.support.servers import PATIENCE

@@ -9,10 +9,10 @@ from koncli.output.views import view_of
 from koncli.screen.board import Happened, Picture, Seen
 from koncli.screen.sections import sections
 from koncli.ui.views import grid, objects, overview, pipeline
-from tests.core.test_explaining_superseded import LOSER, TIMED_OUT, dropped, failure
-from tests.core.test_history import on
+from tests.core.explain.live.superseded import LOSER, TIMED_OUT, dropped, failure
+from tests.core.explain.past.events import on
 from tests.support.failed_jobs import failed, report
-from tests.ui.test_views import state
+from tests.ui.pages import state
 
 REF, EVENTS = on("barrier/deployed/v1", (1, "participant-failed", "deploy"), (2, "failed"))
 

@@ -7,7 +7,7 @@ from koncli.ui.views import timeline
 from konductor_core.flows.reading.scenes import NamespaceSnapshot
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import Result
-from tests.core.test_history import SECOND, START, on, since
+from tests.core.explain.past.events import SECOND, START, on, since
 from tests.support.scenes import NOW
 
 

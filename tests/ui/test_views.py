@@ -24,6 +24,7 @@ from konductor_core.flows.reading.scenes import NamespaceSnapshot
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from tests.support.scenes import NOW, barrier, lease, mutex, permits, waiter
+from tests.ui.pages import state
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -35,10 +36,6 @@ ETL = [
     Use("load", "barrier/transformed", "waits"),
     Use("load", "semaphore/warehouse", "holds"),
 ]
-
-
-def state(*statuses: Any) -> State:
-    return State.at(NOW, NamespaceSnapshot("etl", statuses))
 
 
 def rows(*statuses: Any, **query: str) -> list[str]:

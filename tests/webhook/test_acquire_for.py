@@ -3,9 +3,9 @@
 import pytest
 
 from konductor_core import InvalidInput
+from tests.webhook.cluster import api_with, webhook
 from tests.webhook.pods import admitted, container, init_names, injected, named, pod
 from tests.webhook.serving import review
-from tests.webhook.test_references import api_with, webhook
 
 LOCK = {"acquire-mutex": "schema"}
 GANG = {"wait-barrier": "b", "arrive-barrier": "b", "arrive-on": "start"}

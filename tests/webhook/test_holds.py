@@ -9,9 +9,9 @@ from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.members import ACQUIRE_IN_KEEPER, HOLD_ROLE, JOB_STAMP, RESTARTS_ALWAYS, PodRole
 from konductor_webhook.injection.environment import PodJob
 from konductor_webhook.injection.inject import inject
+from tests.webhook.cluster import api_with, warnings, webhook
 from tests.webhook.pods import DEFAULTS, JOB, admitted, named, pod
 from tests.webhook.serving import review
-from tests.webhook.test_references import api_with, warnings, webhook
 
 MUTEX = {"acquire-mutex": "m"}
 

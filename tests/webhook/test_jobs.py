@@ -6,44 +6,18 @@ import asyncio
 import re
 from typing import TYPE_CHECKING, Any, Final
 
-import kmock
 import pytest
 
 from konductor_core.errors import InvalidInput
 from konductor_webhook.kube.lookups import Jobs
 from tests.webhook.api import Api, cluster_of
+from tests.webhook.jobs import CRON_JOBS, JOBS, RUN, api_with, made_by, owned_by
 from tests.webhook.pods import INDEX, JOB, pod
 
 if TYPE_CHECKING:
     from datetime import datetime
 
-JOBS: Final = kmock.resource("batch", "v1", "jobs")
-CRON_JOBS: Final = kmock.resource("batch", "v1", "cronjobs")
-CREATED: Final = "2026-12-16T15:30:00Z"
-"""Half an hour after midnight in Tokyo."""
 SCHEDULED: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-RUN: Final = {"konductor.io/run": "$(scheduled:%Y-%m-%d)"}
-
-
-def made_by(job: str = "load", uid: str = "job-uid", **annotations: str) -> dict[str, Any]:
-    sent = pod()
-    sent["metadata"] |= {
-        "labels": {**JOB, "batch.kubernetes.io/controller-uid": uid},
-        "annotations": annotations,
-        "ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": job, "uid": uid, "controller": True}],
-    }
-    return sent
-
-
-def api_with(spec: dict[str, Any], uid: str = "job-uid", **metadata: Any) -> Api:
-    """Serve a Job, and the CronJob nightly of a zone."""
-    api = Api()
-    api.resources[JOBS] = kmock.ResourceInfo(kind="Job", verbs={"get"}, namespaced=True)
-    api.resources[CRON_JOBS] = kmock.ResourceInfo(kind="CronJob", verbs={"get"}, namespaced=True)
-    metadata = {"name": "load", "namespace": "etl", "uid": uid, "creationTimestamp": CREATED, **metadata}
-    api.objects[JOBS, "etl", "load"] = {"metadata": metadata, "spec": spec}
-    api.objects[CRON_JOBS, "etl", "nightly"] = {"metadata": {"name": "nightly"}, "spec": {"timeZone": "Asia/Tokyo"}}
-    return api
 
 
 async def test_the_completions_of_a_job_are_asked_for_once() -> None:
@@ -115,10 +89,6 @@ async def scheduled(api: Api) -> datetime | str:
     """Return the scheduled time of the Job, as one of its pods gets it."""
     async with cluster_of(api) as cluster:
         return (await Jobs(cluster).of("etl", made_by(**RUN, **{INDEX: "0"}))).scheduled
-
-
-def owned_by(kind: str, name: str = "nightly") -> dict[str, Any]:
-    return {"ownerReferences": [{"apiVersion": "batch/v1", "kind": kind, "name": name, "uid": "owner-uid"}]}
 
 
 async def test_a_job_of_a_cron_job_is_scheduled_when_its_controller_says() -> None:

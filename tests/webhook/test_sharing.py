@@ -9,9 +9,9 @@ from konductor_core.errors import InvalidInput
 from konductor_core.values.identity import GROUP, VERSION, Kind
 from konductor_webhook.kube.references import Objects
 from tests.webhook.api import cluster_of
+from tests.webhook.cluster import JOB, api_with
 from tests.webhook.pods import init_names, injected, named, pod
 from tests.webhook.serving import applied, review, serving
-from tests.webhook.test_references import JOB, api_with
 
 ASKS = {"acquire-namespace": "warehouse", "acquire-semaphore": "db"}
 

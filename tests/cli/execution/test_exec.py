@@ -8,12 +8,12 @@ import resource
 import signal
 import subprocess
 import sys
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 from koncli.execution.release import Release
+from tests.cli.execution.commands import HOLD, in_a_session, noted, started, witness
 from tests.cli.running import KONCLI, PATIENCE, Running
 from tests.support.servers import full_of_threads, until
 from tests.support.tiers import extended
@@ -22,44 +22,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from tests.cli.running import Cli
-
-HOLD = ("exec", "--semaphore", "s")
-
-
-def witness(path: Path, *ways: str) -> list[str]:
-    """Return the command line of the witness, which records its signals in a file."""
-    return ["--", sys.executable, "-S", str(Path(__file__).with_name("witness.py")), str(path), *ways]
-
-
-def noted(path: Path) -> list[str]:
-    return path.read_text().split("\n")[:-1] if path.exists() else []
-
-
-def started(path: Path, times: int = 1) -> list[int]:
-    """Wait until this number of witnesses has started; return their pids."""
-
-    def pids() -> list[int]:
-        return [int(line.split()[1]) for line in noted(path) if line.startswith("start")]
-
-    until(lambda: len(pids()) == times, "the witnesses have started")
-    return pids()
-
-
-def in_a_session(cli: Cli, *arguments: str) -> Running:
-    """Start koncli in its own session and process group, so that a test can signal the group."""
-    process = subprocess.Popen(
-        [KONCLI, *arguments],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        env=cli.env,
-        cwd=cli.cwd,
-        text=True,
-        start_new_session=True,
-    )
-    running = Running(process)
-    cli.running.append(running)
-    return running
 
 
 @pytest.fixture

@@ -7,15 +7,13 @@ from __future__ import annotations
 
 import os
 import signal
-import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_core.values.durations import HOUR
 from tests.cli.conftest import cli_on
-from tests.cli.execution.test_exec import HOLD, noted, started, witness
+from tests.cli.execution.commands import HOLD, gone, hold, hold_back_renewals, noted, started, witness
 from tests.support.servers import until
 
 if TYPE_CHECKING:
@@ -39,34 +37,6 @@ def s(own: Server, tmp_path: Path) -> Iterator[Cli]:
     with cli_on(own.url, tmp_path) as cli:
         cli.k.semaphore("s").define(1, ttl=f"{TTL}s")
         yield cli
-
-
-def alive(path: Path) -> list[float]:
-    """Return the moments at which a witness recorded that it was running."""
-    return [float(line) for line in noted(path) if line[0].isdigit()]
-
-
-def gone(pid: int) -> bool:
-    """Return whether the process has ended, collected by its parent or not."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] in "ZX"
-    except OSError:
-        return True
-
-
-def hold_back_renewals(own: Server, leases: str = "semaphore:s") -> float:
-    """Let Redis answer no more calls; return the end of the lease, which no renewal can have moved since."""
-    with own.client() as client:
-        client.client_pause(HOUR, all=False)
-        (_, expires_ms), *_ = client.zrange(f"konductor:{{etl}}:{leases}:leases", 0, -1, withscores=True)
-        seconds, microseconds = client.time()
-    return time.monotonic() + expires_ms / 1000 - seconds - microseconds / 1e6
-
-
-def hold(s: Cli, *ways: str, witnesses: int = 1) -> tuple[Running, Path, list[int]]:
-    log = s.cwd / "log"
-    running = s.start(*HOLD, *witness(log, *ways))
-    return running, log, started(log, witnesses)
 
 
 def test_the_lease_is_renewed_as_long_as_the_command_runs(s: Cli) -> None:

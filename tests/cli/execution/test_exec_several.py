@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.cli.conftest import cli_on
-from tests.cli.execution.test_exec import noted, started, witness
-from tests.cli.execution.test_exec_loss import gone, hold_back_renewals
+from tests.cli.execution.commands import gone, hold_back_renewals, noted, started, witness
 from tests.support.servers import until
 
 if TYPE_CHECKING:

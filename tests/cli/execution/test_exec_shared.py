@@ -7,8 +7,7 @@ import sys
 
 import pytest
 
-from tests.cli.execution.test_exec import in_a_session, noted, started, witness
-from tests.cli.execution.test_exec_loss import gone
+from tests.cli.execution.commands import gone, in_a_session, noted, started, witness
 from tests.support.servers import PATIENCE, until
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.cli.execution.test_exec import noted, started, witness
+from tests.cli.execution.commands import noted, started, witness
 from tests.cli.terminal import CTRL_C, CTRL_D, CTRL_Z, PROMPT, Shell
 from tests.support.servers import until
 

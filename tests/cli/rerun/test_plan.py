@@ -5,10 +5,9 @@ from dataclasses import replace
 import pytest
 
 from koncli.rerun.jobs import PipelineJob
-from koncli.rerun.plan import Start, make_plan
-from koncli.rerun.victims import History
+from koncli.rerun.plan import Start
 from konductor_core.errors import Denied
-from konductor_core.models import Failure, GateStatus, MutexSpec
+from konductor_core.models import Failure, MutexSpec
 from konductor_core.values.identity import Kind
 from konductor_core.work.schedules import FIRST_CREATED, SCHEDULED
 from tests.cli.rerun.given import (
@@ -27,37 +26,8 @@ from tests.cli.rerun.given import (
     waiter,
     waitgroup,
 )
+from tests.cli.rerun.namespaces import Namespace, job, started
 from tests.support.scenes import permits
-
-
-class Namespace:
-    def __init__(self, *contents):
-        self.jobs = {job.name: job for job in contents if isinstance(job, PipelineJob)}
-        self.statuses = {status.ref: status for status in contents if not isinstance(status, PipelineJob)}
-        self.gates = [status for status in contents if isinstance(status, GateStatus)]
-
-    def read(self, ref, run):
-        return self.statuses.get(ref._replace(key=ref.key or run)) or self.statuses.get(ref)
-
-    def history(self, status):
-        return History.of(status, status, [])
-
-    def active_jobs(self, cron_job):
-        owned = [job for job in self.jobs.values() if job.cron_job and job.cron_job["metadata"]["name"] == cron_job]
-        return [job.name for job in owned if job.is_active]
-
-    def plan(self, *chosen, objects=(), all_indexes=False, force=False):
-        jobs = [self.jobs[job] if isinstance(job, str) else job for job in chosen]
-        return make_plan(self, jobs, objects, all_indexes=all_indexes, force=force)
-
-
-def started(plan):
-    return [start.job.name for start in plan.start]
-
-
-def job(name, outcome="Failed", *, pods=(), deleted=None, ended=20, **annotations):
-    return job_of(name, spec_of(**annotations), outcome, pods=pods, deleted=deleted, ended=ended)
-
 
 EXTRACT, A, B = job("extract", arrive_barrier="a"), barrier("a"), barrier("b")
 REPORT = job("report", wait_barrier="b")

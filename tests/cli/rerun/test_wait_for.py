@@ -6,8 +6,8 @@ from konductor_core.errors import Denied
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from tests.cli.rerun.cluster import LATER
 from tests.cli.rerun.given import barrier, cron_job_of, ended, job_of, pod_of, spec_of, stamp
-from tests.cli.rerun.test_holds import member, phases, release, staging  # noqa: F401 - fixtures
-from tests.cli.rerun.test_plan import Namespace, job, started
+from tests.cli.rerun.namespaces import Namespace, job, started
+from tests.cli.rerun.staging import member, phases, release, staging  # noqa: F401 - fixtures
 
 
 def gated(phase="Failed"):

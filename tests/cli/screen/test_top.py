@@ -19,7 +19,7 @@ from konductor_core import Konductor
 from konductor_core.models import Event, SemaphoreSpec, SemaphoreStatus
 from konductor_core.models.permits import Holder, Waiter
 from konductor_core.values.identity import Kind, ObjectRef
-from tests.cli.test_start import modules
+from tests.cli.reports import modules
 from tests.support.scenes import barrier, group, listener, mutex, permits
 from tests.support.servers import PATIENCE
 

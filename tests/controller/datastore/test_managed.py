@@ -6,12 +6,12 @@ from konductor_core import AsyncKonductor
 from konductor_core.settings.config import Settings
 from konductor_core.storage.administration import trials
 from konductor_core.values.identity import Kind
-from tests.cli.test_doctor import examined
+from tests.cli.reports import examined
 from tests.controller.datastore.services import SERVICES, without
 from tests.controller.emulation.api import NAMESPACES
-from tests.controller.observability.test_incidents import metric
+from tests.controller.observability.reports import metric
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, label, secret
+from tests.controller.tenants.namespaces import connected, label, secret
 
 ADMINISTRATIVE = ("ACL", "CLIENT", "CONFIG", "EVAL", "INFO", "MEMORY", "PSUBSCRIBE", "ROLE", "SCAN", "SCRIPT")
 

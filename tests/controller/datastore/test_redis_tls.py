@@ -22,7 +22,7 @@ from konductor_core.settings.config import Settings
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import NAME, connected, label, secret
+from tests.controller.tenants.namespaces import NAME, connected, label, secret
 from tests.support.servers import Server, free_port
 
 if TYPE_CHECKING:

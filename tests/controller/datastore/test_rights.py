@@ -13,7 +13,7 @@ from konductor_core import NotFound
 from konductor_core.storage import acl
 from konductor_core.values.identity import Kind
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected
+from tests.controller.tenants.namespaces import connected
 from tests.docs.blocks import ROOT
 from tests.support.tiers import SERVERS
 

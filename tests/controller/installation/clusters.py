@@ -3,7 +3,9 @@
 from konductor_core.controller.datastore.redis_users import RedisUsers
 from konductor_core.controller.datastore.store import Store
 from konductor_core.controller.installation.takeover import take_over
+from konductor_core.values.identity import Kind
 from tests.controller.stage import eventually
+from tests.controller.tenants.namespaces import connected
 
 
 async def refusal(stage, controller, reason):
@@ -26,3 +28,9 @@ def contents(server):
     with server.client() as admin:
         data = {key: admin.dump(key) for key in admin.scan_iter()}
         return data, sorted(admin.acl_list()), str(admin.function_list())
+
+
+async def in_use(stage):
+    await stage.api.apply(Kind.MUTEX, "m", {})
+    await stage.shown("m", Kind.MUTEX, phase="Unlocked")
+    await connected(stage)

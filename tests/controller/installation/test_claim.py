@@ -9,21 +9,15 @@ from konductor_core.storage import keys
 from konductor_core.storage.library import NAME
 from konductor_core.values.identity import Kind
 from tests.cli.conftest import cli_on
-from tests.controller.installation.clusters import contents, refusal
+from tests.controller.installation.clusters import contents, in_use, refusal
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, secret
+from tests.controller.tenants.namespaces import connected, secret
 
 
 @pytest.fixture(autouse=True)
 def _frequent_checks(monkeypatch):
     monkeypatch.setattr(claim, "INTERVAL", 0.05)
     monkeypatch.setattr(claim, "SEARCH_INTERVAL", 0.05)
-
-
-async def in_use(stage):
-    await stage.api.apply(Kind.MUTEX, "m", {})
-    await stage.shown("m", Kind.MUTEX, phase="Unlocked")
-    await connected(stage)
 
 
 def unmark(server, *, records):

@@ -1,9 +1,9 @@
 """A namespace's own Redis user can tell whether a controller leads."""
 
 from konductor_core import AsyncKonductor
-from tests.controller.installation.test_claim import in_use
+from tests.controller.installation.clusters import in_use
 from tests.controller.stage import Stage
-from tests.controller.tenants.test_tenancy import connected
+from tests.controller.tenants.namespaces import connected
 
 
 async def test_explain_says_when_the_controller_has_stopped(fresh_server):

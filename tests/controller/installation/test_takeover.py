@@ -22,7 +22,7 @@ from tests.controller.emulation.sharing import share, warehouse
 from tests.controller.installation.clusters import refusal, taken_over
 from tests.controller.program import command_of
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import NAME, connected, usable
+from tests.controller.tenants.namespaces import NAME, connected, usable
 
 SPECS = {
     (Kind.MUTEX, "m"): {},

@@ -4,33 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-import lupa.lua51
 import pytest
-import yaml
 
 from konductor_core.values.identity import Kind
+from tests.controller.objects.argo_cd import MANIFESTS, health
 from tests.controller.stage import Stage, eventually
-from tests.docs.blocks import blocks
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
 
-PAGE = "docs/recipes/argo-cd.md"
-CONFIG_MAP, *MANIFESTS = (
-    document for block in blocks(PAGE) if block.language == "yaml" for document in yaml.safe_load_all(block.text)
-)
 (GATE,) = (document for document in MANIFESTS if document["kind"] == "Gate")
-CHECK = yaml.safe_load(CONFIG_MAP["data"]["resource.customizations"])["konductor.io/*"]["health.lua"]
 SPECS: dict[Kind, dict[str, Any]] = {Kind.SEMAPHORE: {"permits": 1}, Kind.BARRIER: {"expected": 2}}
-
-
-def health(resource: dict[str, Any] | None) -> str:
-    """Return the health that Argo CD would show. By default it gives checks no library but the basic functions."""
-    assert resource
-    lua = lupa.lua51.LuaRuntime(unpack_returned_tuples=True)
-    lua.execute("string, table, math, io, os, debug, package, require = nil")
-    lua.globals().obj = lua.table_from(resource, recursive=True)
-    return str(lua.execute(CHECK)["status"])
 
 
 async def test_a_sync_wave_waits_for_a_gate(any_server: Server) -> None:

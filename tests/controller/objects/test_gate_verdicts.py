@@ -6,9 +6,8 @@ from konductor_core.controller.objects.gate_verdicts import restorable_status, v
 from konductor_core.controller.watches.view import Resource
 from konductor_core.models import Condition, GateSpec
 from tests.controller.emulation import workloads
-from tests.controller.objects.test_gates import G, gate, on, says
-from tests.controller.objects.test_restore import wipe
-from tests.controller.stage import Stage
+from tests.controller.objects.gates import G, gate, on, says
+from tests.controller.stage import Stage, wipe
 
 
 def scope(condition, cluster):

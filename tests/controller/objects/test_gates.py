@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -12,9 +12,10 @@ from koncli.output.views import view_of
 from konductor_core.controller.watches.view import GateSubject
 from konductor_core.errors import GateFailed, WaitTimeout
 from konductor_core.gates.facts import Fact
-from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.api import NAMESPACES
+from tests.controller.objects.gates import G, gate, messages, on, says
 from tests.controller.stage import Stage, eventually
 from tests.support.servers import PATIENCE
 
@@ -22,27 +23,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from tests.support.servers import Server
-
-G, B = Kind.GATE, Kind.BARRIER
-
-
-def on(what: str, **more: Any) -> dict[str, Any]:
-    """Return the condition for `Job/x` or `other/Job/x`."""
-    *where, kind, name = what.split("/")
-    return {"type": kind, "name": name, **({"namespace": where[0]} if where else {}), **more}
-
-
-async def gate(stage: Stage, name: str, *conditions: dict[str, Any], **spec: Any) -> None:
-    await stage.api.apply(G, name, {"conditions": list(conditions), **spec})
-
-
-def messages(stage: Stage, name: str, namespace: str = "etl") -> list[str]:
-    """Return the state of each condition of a gate."""
-    return [each["message"] for each in stage.api.status(G, name, namespace).get("checks", [])]
-
-
-async def says(stage: Stage, name: str, *wanted: str) -> None:
-    await eventually(lambda: messages(stage, name) == [*wanted], f"{name} says {wanted}: {messages(stage, name)}")
 
 
 async def is_ready(stage: Stage, name: str, status: str, reason: str) -> None:

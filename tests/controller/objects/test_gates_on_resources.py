@@ -17,13 +17,12 @@ from konductor_core.kube_client import ServedKind
 from konductor_core.values.api_kinds import ApiKind
 from tests.controller.emulation import databases
 from tests.controller.emulation.api import NAMESPACES
-from tests.controller.objects.test_gates import G, gate, messages, on, says
+from tests.controller.objects.gates import LISTED, G, gate, messages, on, says
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
 
-LISTED = settings.gate_kinds(databases.LISTED)
 DATABASE = databases.condition("Database", "db")
 
 

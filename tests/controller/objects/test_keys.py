@@ -15,8 +15,7 @@ from konductor_core.models import MutexSpec
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
-from tests.controller.objects.test_restore import wipe
-from tests.controller.stage import Stage, eventually, paced
+from tests.controller.stage import Stage, eventually, paced, wipe
 from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:

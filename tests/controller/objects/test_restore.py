@@ -13,18 +13,13 @@ from konductor_core.flows.acquisition.leases import RETRY
 from konductor_core.models import BarrierSpec, SemaphoreSpec
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
-from tests.controller.stage import Stage, eventually
+from tests.controller.stage import Stage, eventually, wipe
 from tests.support.servers import PATIENCE
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
 
 B, S = Kind.BARRIER, Kind.SEMAPHORE
-
-
-def wipe(server: Server) -> None:
-    with server.client() as admin:
-        admin.flushall()
 
 
 async def held(stage: Stage, name: str = "s") -> dict[str, int]:

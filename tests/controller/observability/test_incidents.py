@@ -15,13 +15,13 @@ import redis
 from konductor_core import AsyncKonductor
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods, workloads
+from tests.controller.observability.reports import labelled, metric, told
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, label
+from tests.controller.tenants.namespaces import connected, label
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-    from konductor_core.controller.controller import Controller
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
@@ -39,12 +39,6 @@ def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
 PAGE = (Path(__file__).parents[3] / "docs/incidents.md").read_text(encoding="utf-8")
 
 
-def told(stage: Stage, name: str, reason: str, uid: str = "") -> list[str]:
-    """Return the messages of the Events about an object for a reason."""
-    found = [each for each in stage.api.events(name) if each["reason"] == reason]
-    return [each["message"] for each in found if uid in {"", each["involvedObject"]["uid"]}]
-
-
 async def described(stage: Stage, name: str, reason: str, uid: str) -> str:
     """Wait for the Event that `kubectl describe` shows of this object. It must be on the page."""
     await eventually(lambda: told(stage, name, reason, uid), f"{name} has an Event {reason}")
@@ -59,16 +53,6 @@ def test_the_page_shows_only_events_that_these_tests_have_seen() -> None:
     shown = set(re.findall(r"^Warning  (\w+)  ", PAGE, re.MULTILINE))
     seen = set(re.findall(r'await described\(stage, "[^"]+", "(\w+)"', Path(__file__).read_text(encoding="utf-8")))
     assert shown == seen
-
-
-def metric(controller: Controller, line: str) -> float | None:
-    """Return the value of a metric, or None if it is absent."""
-    rows = (row.rpartition(" ") for row in controller.metrics.text().decode().splitlines())
-    return next((float(value) for name, _, value in rows if name == line), None)
-
-
-def labelled(name: str, key: str, kind: Kind = B) -> str:
-    return f'{name}{{kind="{kind}",name="{key}",namespace="etl"}}'
 
 
 # ------------------------------------------------------------------------------------------------- a full Redis

@@ -9,7 +9,6 @@ from konductor_core.flows.opening import barriers
 from konductor_core.gates.facts import pod_fact
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.storage.keys import ObjectKeys
-from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID
 from konductor_core.values.participants import Participant
 from konductor_webhook.kube.cluster import Cluster
@@ -19,16 +18,9 @@ from tests.controller.emulation import pods
 from tests.controller.emulation.api import CONFIG_MAPS, JOBS, NAMESPACES, PODS
 from tests.controller.emulation.jobs import LATER, Job
 from tests.controller.emulation.workloads import ended
-from tests.controller.observability.test_incidents import labelled, metric, told
-from tests.controller.pods.test_arrivals import arrived, arriving, quiet, server_time
+from tests.controller.observability.reports import labelled, metric, told
+from tests.controller.pods.arriving import B, arrived, arriving, defined, quiet, server_time
 from tests.controller.stage import Stage, eventually
-
-B = Kind.BARRIER
-
-
-async def defined(stage, **spec):
-    await stage.api.apply(B, "b", spec)
-    await stage.shown("b", phase="Waiting")
 
 
 async def test_a_job_that_fails_before_its_key_exists_is_named_also_after_its_deletion(any_server):

@@ -13,8 +13,8 @@ from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
 from tests.controller.emulation.sharing import S, guest, share, shown, until_shown, warehouse
-from tests.controller.pods.test_lost_leases import exists, states, told
-from tests.controller.pods.test_pod_permits import GATE
+from tests.controller.pods.gated import GATE
+from tests.controller.pods.holding import exists, states, told
 from tests.controller.stage import Stage, eventually
 
 ASKS = {"konductor.io/acquire-namespace": "warehouse", "konductor.io/acquire-semaphore": "s"}

@@ -6,35 +6,16 @@ import pytest
 
 from konductor_core.flows.acquisition import permits
 from konductor_core.pods.annotations import STOPPED
-from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.holds import job_holder
 from konductor_core.values.identity import Kind
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.values.process import Owner
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
+from tests.controller.pods.holding import M, holding, member
 from tests.controller.stage import Stage, eventually
 
-M = ObjectKeys("etl", Kind.MUTEX, "m")
 JOB = "/apis/batch/v1/namespaces/etl/jobs/load"
-
-
-async def member(stage, name, holder, *, ttl_ms=600_000, annotations=None, **terms):
-    """Create a pod that has joined a lease, and return its uid."""
-    uid = await pods.new(stage, name, metadata={"annotations": annotations or {}})
-    request = permits.AcquireRequest((M,), (1,), holder, ttl_ms=ttl_ms, owner=Owner(name, uid), **terms)
-    await stage.konductor.driver.run(permits.acquire(request, 0))
-    return uid
-
-
-async def holding(stage, wanted):
-    """Wait until these holders have these pods."""
-
-    async def is_so():
-        status = await stage.konductor.mutex("m").status()
-        return {each.holder: [user.pod for user in each.users] for each in status.holders} == wanted
-
-    await eventually(is_so, f"the holders are {wanted}")
 
 
 async def test_each_member_is_reclaimed_when_its_pod_has_ended(any_server):

@@ -7,9 +7,8 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.participants import participant_of
 from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.jobs import Job
-from tests.controller.observability.test_incidents import told
-from tests.controller.pods.test_arrivals import arrived, quiet
-from tests.controller.pods.test_bad_night import B, defined
+from tests.controller.observability.reports import told
+from tests.controller.pods.arriving import B, arrived, defined, quiet
 from tests.controller.stage import Stage, eventually
 from tests.support.tiers import extended
 

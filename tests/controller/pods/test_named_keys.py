@@ -7,11 +7,8 @@ from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from konductor_core.work.pods import Pod
 from tests.controller.emulation import pods
+from tests.controller.pods.gated import annotated
 from tests.controller.stage import Stage, eventually
-
-
-def annotated(annotations):
-    return {"annotations": {f"konductor.io/{name}": value for name, value in annotations.items()}}
 
 
 @pytest.mark.parametrize(

@@ -12,11 +12,11 @@ from konductor_core.work.pods import Containers
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import EVENTS, NODES
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse
-from tests.controller.pods.test_lost_leases import expire, holder, states
-from tests.controller.pods.test_obstacles import explained
-from tests.controller.pods.test_pod_permits import gated, holders, is_gated, scheduled, until_waiting
+from tests.controller.pods.explained import explained, message
+from tests.controller.pods.gated import gated, holders, is_gated, scheduled, until_waiting
+from tests.controller.pods.holding import expire, holder, states
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import NAME, connected, guarded
+from tests.controller.tenants.namespaces import NAME, connected, guarded
 
 __all__ = ["guarded"]
 
@@ -75,14 +75,6 @@ def test_the_policy_and_rules_of_a_container_decide_if_it_restarts(policy, own, 
 
 async def lose_node(stage):
     await stage.api.add(NODES, "node-1", status={"conditions": [{"type": "Ready", "status": "Unknown"}]})
-
-
-async def message(stage, name, words):
-    def told():
-        return [event["message"] for event in stage.api.events(name) if words in event["message"]]
-
-    await eventually(told, f"an Event says {words}")
-    return told()[0]
 
 
 @pytest.mark.parametrize("cause", ["is on node node-1, which is not ready", "has no container on node node-1"])

@@ -1,21 +1,19 @@
 """Pods that cannot start, and Jobs whose pods a quota refuses: what `explain` says, and what the controller does."""
 
 import asyncio
-from contextlib import suppress
 
 import pytest
 
 from konductor_core.controller.pods.obstacles import refused_jobs, reports
-from konductor_core.errors import NotFound, WouldBlock
+from konductor_core.errors import WouldBlock
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.reading import obstacles
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import EVENTS, JOBS, PODS
+from tests.controller.pods.explained import QUOTA, explained
 from tests.controller.stage import Stage, eventually
-
-QUOTA = "exceeded quota: q, requested: requests.cpu=2, used: requests.cpu=4, limited: requests.cpu=4"
 
 
 @pytest.fixture(autouse=True)
@@ -37,19 +35,6 @@ async def holder(stage, name, *containers, timeout="1s"):
 
 def exists(stage, name):
     return stage.api.get_object(PODS, "etl", name) is not None
-
-
-async def explained(stage, what, words):
-    """Wait until the explanation has these words, and return it."""
-    found = []
-
-    async def says_so():
-        with suppress(NotFound):
-            found.append(await stage.konductor.explain(what))
-        return found and words in str(found[-1].to_dict())
-
-    await eventually(says_so, f"explain {what} says {words}")
-    return found[-1]
 
 
 async def test_explain_names_the_reason_for_which_a_holder_cannot_start(any_server):

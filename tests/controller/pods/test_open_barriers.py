@@ -1,7 +1,7 @@
 """An Event tells a new Job that an earlier run has left its barrier open."""
 
 from tests.controller.emulation import pods
-from tests.controller.pods.test_named_keys import annotated
+from tests.controller.pods.gated import annotated
 from tests.controller.stage import Stage, eventually
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from konductor_core.errors import NotFound
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods, workloads
-from tests.controller.pods.test_scheduling_gates import LONG_AGO, gates
+from tests.controller.pods.gated import LONG_AGO, gates
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:

@@ -9,13 +9,13 @@ import pytest
 from konductor_core.values.identity import Kind
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import PODS
+from tests.controller.pods.gated import LONG_AGO, gates
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
     from tests.support.servers import Server
 
 GATE = "konductor.io/wait"
-LONG_AGO = "2020-01-01T00:00:00Z"
 
 
 async def gated(stage: Stage, name: str, wait: str, *others: str, **more: Any) -> str:
@@ -24,12 +24,6 @@ async def gated(stage: Stage, name: str, wait: str, *others: str, **more: Any) -
     metadata = {"annotations": annotations, "creationTimestamp": LONG_AGO, **more}
     spec = {"schedulingGates": [{"name": gate} for gate in (*others, GATE)]}
     return await pods.new(stage, name, "Pending", metadata=metadata, spec=spec)
-
-
-def gates(stage: Stage, name: str) -> list[str]:
-    found = stage.api.get_object(PODS, "etl", name)
-    assert found is not None
-    return [each["name"] for each in found["spec"]["schedulingGates"]]
 
 
 def patches(stage: Stage, name: str) -> int:

@@ -9,8 +9,8 @@ from konductor_core.controller.pods.obstacles import shortages
 from konductor_core.values.holds import job_holder
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import EVENTS, NODES
-from tests.controller.pods.test_holds import M, holding, member
-from tests.controller.pods.test_obstacles import QUOTA, explained
+from tests.controller.pods.explained import QUOTA, explained
+from tests.controller.pods.holding import M, holding, member
 from tests.controller.stage import Stage, eventually
 
 HOLD = {"konductor.io/acquire-mutex": "m", "konductor.io/hold-until": "job"}

@@ -11,10 +11,9 @@ from konductor_core.work.attempts import Attempt
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import CONFIG_MAPS, NAMESPACES, PODS
 from tests.controller.emulation.jobs import Job
-from tests.controller.observability.test_incidents import labelled, metric, told
-from tests.controller.pods.test_arrivals import quiet
-from tests.controller.pods.test_bad_night import B, defined
-from tests.controller.pods.test_holds import holding, member
+from tests.controller.observability.reports import labelled, metric, told
+from tests.controller.pods.arriving import B, defined, quiet
+from tests.controller.pods.holding import holding, member
 from tests.controller.stage import Stage, eventually
 
 

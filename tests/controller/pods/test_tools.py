@@ -8,8 +8,7 @@ import pytest
 from konductor_core.flows.reading import idle
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from tests.controller.emulation import pods
-from tests.controller.pods.test_nodes import message
-from tests.controller.pods.test_obstacles import explained
+from tests.controller.pods.explained import explained, message
 from tests.controller.stage import Stage, eventually
 from tests.core.work.bodies import asked, exited, indexed
 

@@ -8,7 +8,7 @@ from konductor_core.pods.annotations import CONNECTION_SECRET, SCHEDULING_GATE
 from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation import databases, pods
 from tests.controller.emulation.api import PODS, SECRETS
-from tests.controller.objects.test_gates_on_resources import LISTED
+from tests.controller.objects.gates import LISTED
 from tests.controller.stage import Stage, eventually
 
 

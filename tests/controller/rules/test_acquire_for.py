@@ -7,7 +7,7 @@ import pytest
 from konductor_core.controller.pods.lease_audit import STATUS_DELAY
 from konductor_core.controller.pods.obstacles import stuck_pods
 from konductor_core.pods.annotations import ACQUIRER, KEEPER, RELEASER
-from tests.controller.rules.test_wiring import M, Replica, _without_sockets  # noqa: F401 - a fixture
+from tests.controller.rules.replica import M, Replica, _without_sockets  # noqa: F401 - a fixture
 from tests.controller.rules.world import RUNS
 
 pytestmark = pytest.mark.skipping_loop

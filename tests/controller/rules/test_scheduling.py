@@ -14,16 +14,15 @@ from konductor_core.values.durations import rfc3339
 from konductor_core.values.holds import job_holder
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp
+from tests.controller.rules.gated import ON_NODE, SHARED, B, M, is_gated, rival_holds
 from tests.controller.rules.world import DELETING, START, pod_key, ref
 
 pytestmark = pytest.mark.skipping_loop
 
-B, M, SHARED = "barrier/b", "mutex/m", "warehouse:mutex/m"
 SOON = 0.5
 OTHER_GATE = {"name": "example.org/quota"}
 TWO_GATES = {"spec": {"schedulingGates": [OTHER_GATE, {"name": SCHEDULING_GATE}]}}
 OF_JOB = {"metadata": {"ownerReferences": [{"kind": "Job", "name": "load", "uid": "uid-load", "controller": True}]}}
-ON_NODE = {"spec": {"nodeName": "node-1"}}
 
 
 def started(world):
@@ -44,10 +43,6 @@ def stamped(*stamp):
     return {"spec": {"initContainers": [{"name": ACQUIRER, "env": [variable]}]}}
 
 
-def is_gated(world, name="p"):
-    return {"name": SCHEDULING_GATE} in world.pod(name)["spec"]["schedulingGates"]
-
-
 def told(world):
     assert {notice[:2] for notice in world.notices} <= {(pod_key("p"), "uid-p")}
     assert world.notices.calls == len(world.notices)
@@ -57,10 +52,6 @@ def told(world):
 async def nudge(world, part, uid="uid-p", namespace="etl"):
     part.permits.hear(namespace, uid)
     await world.wait(SOON)
-
-
-def rival_holds(world, name=M):
-    world.hold(name, "rival", pod="", uid="")
 
 
 # ---- waits

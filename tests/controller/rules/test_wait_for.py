@@ -10,7 +10,7 @@ from konductor_core.kube_client import ApiUnavailable, Forbidden
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation.workloads import ended, rolled_out
-from tests.controller.rules.test_scheduling import is_gated
+from tests.controller.rules.gated import is_gated
 from tests.controller.rules.world import DELETING, merged, ref
 
 pytestmark = pytest.mark.skipping_loop

@@ -8,7 +8,7 @@ from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.storage import acl
 from konductor_core.values.identity import Kind
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import connected, label, usable
+from tests.controller.tenants.namespaces import connected, label, usable
 
 
 def users_of(url, installation):

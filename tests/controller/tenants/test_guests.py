@@ -14,7 +14,7 @@ from tests.controller.emulation import pods
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.emulation.sharing import guest, share, until_shown, warehouse
 from tests.controller.stage import Stage, eventually
-from tests.controller.tenants.test_tenancy import NAME, connected, guarded, label, secret
+from tests.controller.tenants.namespaces import NAME, connected, guarded, label, secret
 from tests.support.tiers import SERVERS
 
 __all__ = ["guarded"]

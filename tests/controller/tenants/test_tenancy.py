@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from base64 import b64decode, b64encode
+from base64 import b64encode
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -18,6 +18,7 @@ from konductor_core.settings.redis_url import parse_redis_url, with_user
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import NAMESPACES, SECRETS
 from tests.controller.stage import Stage, eventually
+from tests.controller.tenants.namespaces import NAME, connected, guarded, label, rights, secret, usable
 from tests.support.servers import PATIENCE, free_port
 from tests.support.servers import Kind as ServerKind
 from tests.support.tiers import SERVERS
@@ -26,46 +27,12 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
-NAME = "konductor-connection"
-
-
-def secret(stage: Stage, namespace: str = "etl") -> dict[str, str]:
-    """Return the content of the Secret, or nothing if it does not exist."""
-    found = stage.api.get_object(SECRETS, namespace, NAME) or {}
-    return {name: b64decode(text).decode() for name, text in (found.get("data") or {}).items()}
-
-
-async def connected(stage: Stage, namespace: str = "etl") -> str:
-    """Wait until the URL in the namespace's Secret works, and return it."""
-
-    def works() -> bool:
-        url = secret(stage, namespace).get("redis-url")
-        if not url:
-            return False
-        with Konductor(url, namespace=namespace) as k:
-            try:
-                k.objects()
-            except Exception:  # noqa: BLE001 - not yet
-                return False
-        return True
-
-    await eventually(works, f"{namespace} has a connection that works")
-    return secret(stage, namespace)["redis-url"]
-
-
-async def label(stage: Stage, name: str, value: str | None = "true") -> None:
-    body = {"metadata": {"labels": {"konductor.io/enabled": value}}}
-    await stage.api._send("PATCH", f"/api/v1/namespaces/{name}", body)
+__all__ = ["guarded"]
 
 
 async def edit(stage: Stage, data: dict[str, str]) -> None:
     body = {"data": {name: b64encode(text.encode()).decode() for name, text in data.items()}}
     await stage.api._send("PATCH", f"/api/v1/namespaces/etl/secrets/{NAME}", body)
-
-
-@pytest.fixture
-def guarded(fresh_server: FreshServer) -> Server:
-    return fresh_server(options={"requirepass": "sesame"})
 
 
 @pytest.mark.parametrize("kind", SERVERS)
@@ -101,15 +68,6 @@ async def test_users_that_redis_has_lost_are_created_again_with_their_passwords(
         guarded.start()
         await eventually(lambda: usable(url), "the same URL works again")
         assert secret(stage)["redis-url"] == url
-
-
-def usable(url: str) -> bool:
-    with Konductor(url, namespace="etl") as k:
-        try:
-            k.objects()
-        except Exception:  # noqa: BLE001 - not yet
-            return False
-    return True
 
 
 async def test_a_new_controller_keeps_the_passwords(guarded: Server) -> None:
@@ -207,13 +165,6 @@ async def test_replicas_have_the_users_too(fresh_server: FreshServer) -> None:
         await connected(stage)
         with master.client(decode_responses=True) as one, replica.client(decode_responses=True) as two:
             await eventually(lambda: rights(one) == rights(two) != set(), "the replica has the same user")
-
-
-def rights(client: redis.Redis) -> set[str]:
-    """Return the rights of the namespace's user on a server, whose order has no meaning."""
-    lines = map(str, client.acl_list())
-    line = next((each for each in lines if " konductor-etl " in each), "")
-    return set(line.split())
 
 
 @pytest.mark.extended

@@ -12,7 +12,8 @@ from konductor_core.work.attempts import Attempt
 from konductor_core.work.jobs import Job, pod_of, ranges_text
 from konductor_core.work.schedules import SCHEDULED
 from konductor_core.work.tombstones import Tombstone, data_of
-from tests.core.work.bodies import CREATED, ENDED, JOB_ENDED, asked, at, exited, indexed, job, job_body, pod, pod_body
+from tests.core.work.bodies import CREATED, ENDED, JOB_ENDED, asked, exited, indexed, job, job_body, pod, pod_body
+from tests.core.work.counting import buried
 
 RUNS = {"name": "proxy", "state": {"running": {}}}
 RULES = {"restartPolicyRules": [{"action": "Restart"}]}
@@ -187,11 +188,6 @@ def test_what_a_job_counts_during_its_deletion_is_no_success():
 def test_a_job_that_is_listed_again_is_not_deleted():
     assert replace(job(), gone=True).after(job("deleted")) == job("deleted")
     assert job().after(job("deleted")) == job()
-
-
-def buried(data):
-    metadata = {"namespace": "system", "name": "t", "uid": "t", "creationTimestamp": at(7)}
-    return Tombstone.of({"metadata": metadata, "data": data}).deleted
 
 
 @pytest.mark.parametrize(

@@ -4,15 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from konductor_core.pods.annotations import ACQUIRER, SCHEDULING_GATE
-from konductor_core.work.attempts import Attempt, Exit
+from konductor_core.pods.annotations import ACQUIRER
+from konductor_core.work.attempts import Exit
 from konductor_core.work.pods import Pod
 from konductor_core.work.tombstones import MORE, data_of
-from tests.core.test_explaining_holds import OVERTAKEN, failed, record
-from tests.core.work.bodies import CREATED, asked, exited, indexed, job, pod, pod_body
-from tests.core.work.test_attempts import buried
-from tests.core.work.test_roster import THREE, counted
-from tests.core.work.test_tries import explained
+from tests.core.explain.live.given import OVERTAKEN, failed, record
+from tests.core.work.bodies import CREATED, exited, indexed, job, pod, pod_body
+from tests.core.work.counting import THREE, buried, counted, explained, gated
 from tests.support.scenes import NOW, barrier, mutex, told
 
 CRASH = {"exit": Exit("main", 1)}
@@ -59,12 +57,6 @@ def test_a_step_that_its_ended_hold_refuses_is_a_victim_of_the_step_that_failed(
     test = failed(container=ACQUIRER, exit_code=6, waited_for="mutex/m")
     (cause,) = told("barrier/b", mutex("m", holds=(record(**OVERTAKEN),)), deploy, test).causes
     assert (cause.text.split(":")[0], cause.stages) == ("Job deploy failed", "test (failed)")
-
-
-def gated(wait_for, **status):
-    body = pod_body(job="j", annotations=asked(wait_for=wait_for))
-    body["spec"]["schedulingGates"] = [{"name": SCHEDULING_GATE}]
-    return Attempt.of(body | {"status": status})
 
 
 def test_a_job_whose_wait_for_timed_out_is_a_victim_of_the_job_that_failed():

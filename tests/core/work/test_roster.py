@@ -9,37 +9,14 @@ from konductor_core.models.failures import Failure
 from konductor_core.pods.annotations import DONE_INDEXES, STOPPED, SUPERSEDED
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.legacy import failure_facts
-from konductor_core.work.roster import Times, roster
 from tests.core.work.bodies import CREATED, ENDED, JOB_ENDED, NOW, asked, indexed, job, pod
+from tests.core.work.counting import LATER, THREE, TIMES, counted, of_job, summary
 
-TIMES = Times(NOW * 1000)
 COMPLETION = asked(arrive_on="completion")
 SIGNAL = asked(acquire_mutex="m", on_lost="signal")
 GANG = asked(wait_barrier="b", arrive_on="start")
 CALLS = {"annotations": {}, "spec": {"containers": [{"command": ["koncli", "barrier", "arrive", "b"]}]}}
 CALLS["spec"]["containers"][0]["env"] = [{"name": "KONDUCTOR_ARRIVAL_ATTEMPT"}]
-THREE = {"completions": 3}
-LATER = JOB_ENDED + 100
-
-
-def counted(*objects, times=TIMES, settled=()):
-    jobs = {each.uid: each for each in objects if hasattr(each, "templates")}
-    templates = [replace(template, gone=True) for each in jobs.values() for template in each.templates]
-    pods = [*templates, *(each for each in objects if not hasattr(each, "templates"))]
-    return roster([(each, each.targets[0]) for each in pods], jobs, times, settled)
-
-
-def summary(*objects, **options):
-    """Return the IDs that arrive, that are at work, and that have failed, each with the arrivals that it owes."""
-    found = counted(*objects, **options)
-    arriving = [*found.done, *(entry for entries in found.by_status.values() for entry in entries)]
-    at_work = [each.id for each in found.expected.values() if each.is_at_work] + ["?"] * found.unlisted
-    failed = [f"{each.id}:{each.owes}" for each in found.expected.values() if each.failure]
-    return " | ".join(map(" ".join, ([entry.participant.id for entry in arriving], at_work, failed)))
-
-
-def of_job(*lives, job="j", **more):
-    return [pod(life, name=f"p{at}", job=job, **more) for at, life in enumerate(lives)]
 
 
 def shards(*lives, job="j", **more):

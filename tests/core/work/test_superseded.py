@@ -13,8 +13,7 @@ from konductor_core.work.attempts import Attempt, Exit
 from konductor_core.work.outcomes import fatal_waits
 from konductor_core.work.superseded import are_superseded, workload_fact
 from tests.core.work.bodies import ARRIVING, CREATED, ENDED, asked, exited, indexed, job, job_body, pod, pod_body
-from tests.core.work.test_first_failure import gated
-from tests.core.work.test_roster import counted
+from tests.core.work.counting import counted, gated
 
 LIVES = {
     "replaced": "ok deleted",

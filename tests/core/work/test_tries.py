@@ -7,18 +7,12 @@ import pytest
 
 from konductor_core.work.tombstones import MORE, OPTIONAL, data_of
 from tests.core.work.bodies import ENDED, asked, indexed, job, pod
-from tests.core.work.test_attempts import buried
-from tests.core.work.test_roster import LATER, THREE, TIMES, counted, of_job, summary
-from tests.support.scenes import barrier, commands, told
+from tests.core.work.counting import LATER, THREE, TIMES, buried, counted, explained, of_job, summary
+from tests.support.scenes import commands
 
 EARLY = asked(last_try="False")
 FIRST = asked(last_try="false", arrive_on="completion", arrival_id="x")
 LAST = FIRST | asked(last_try="True")
-
-
-def explained(*objects, **status):
-    failures = tuple(row.failure for row in counted(*objects).expected.values())
-    return told("barrier/b", barrier("b", 1, waiters=("load",), failures=failures, **status))
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.local.control.test_annotated import annotated
+from tests.local.control.annotated import annotated
 from tests.local.running import bare_pod, deployment, job, konductor
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from konductor_core.work.schedules import SCHEDULED
-from tests.local.control.test_annotated import k, run_on
+from tests.local.control.annotated import k, run_on
 
 pytestmark = pytest.mark.extended
 

@@ -13,8 +13,8 @@ from koncli.local.display.view import rows
 from koncli.local.pods.pod import Pod
 from koncli.local.pods.values import Identity
 from konductor_core.errors import InvalidInput
-from tests.local.control.test_annotated import annotated
-from tests.local.manifests.test_documents import read
+from tests.local.control.annotated import annotated
+from tests.local.manifests.reading import read
 from tests.local.running import PATIENCE, container, deployment, job, konductor
 
 GRANTS = "/var/run/konductor/grants"

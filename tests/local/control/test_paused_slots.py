@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.local.control.test_annotated import annotated
+from tests.local.control.annotated import annotated
 from tests.local.running import job, konductor
 
 

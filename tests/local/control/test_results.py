@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.explain.past.lease_history import read_lease_history
 from konductor_core.values.identity import ObjectRef
-from tests.local.control.test_annotated import annotated, k, run_on
+from tests.local.control.annotated import annotated, k, run_on
 from tests.local.running import container, job, konductor
 
 __all__ = ["k"]

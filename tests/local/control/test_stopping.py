@@ -14,8 +14,8 @@ from koncli.local.pods.values import Identity
 from konductor_core.pods.annotations import KEEPER
 from konductor_core.work.attempts import Attempt
 from konductor_core.work.schedules import SCHEDULED
-from tests.local.control.test_annotated import annotated
-from tests.local.manifests.test_documents import read
+from tests.local.control.annotated import annotated
+from tests.local.manifests.reading import read
 from tests.local.running import job, konductor
 from tests.support.servers import eventually
 

@@ -15,8 +15,8 @@ from koncli.ui.uses import Use
 from konductor_core import AsyncKonductor
 from konductor_core.flows.reading import gated_pods
 from konductor_core.settings.config import Settings
-from tests.local.control.test_annotated import annotated
-from tests.local.manifests.test_documents import read
+from tests.local.control.annotated import annotated
+from tests.local.manifests.reading import read
 from tests.local.running import bare_pod, deployment, job, konductor
 
 MIGRATE = annotated(job("migrate", "echo migrated"), run="$(label:job-name)")

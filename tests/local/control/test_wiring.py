@@ -20,8 +20,8 @@ from konductor_core.flows.acquisition.permits import AcquireRequest
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
 from konductor_core.values.process import Owner
-from tests.local.control.test_annotated import annotated
-from tests.local.manifests.test_documents import read
+from tests.local.control.annotated import annotated
+from tests.local.manifests.reading import read
 from tests.local.running import job, konductor
 from tests.support.servers import eventually
 

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from koncli.local.manifests.documents import Documents, read_documents
+from koncli.local.manifests.documents import read_documents
 from konductor_core.errors import InvalidInput
+from tests.local.manifests.reading import read
 from tests.local.running import container, job, konductor
 from tests.local.teams import placed
 from tests.support import needs
@@ -19,11 +20,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 CLAIM = {"name": "v", "persistentVolumeClaim": {"claimName": "c"}}
-
-
-def read(folder: Path, text: str, name: str = "a.yaml") -> Documents:
-    (folder / name).write_text(textwrap.dedent(text), encoding="utf-8")
-    return read_documents([folder])
 
 
 def refusal(folder: Path, manifest: dict[str, Any], capsys: pytest.CaptureFixture[str]) -> str:

@@ -13,7 +13,7 @@ from koncli.local.fields import Fields, Refusals
 from koncli.local.manifests.documents import read_documents
 from koncli.local.workloads.replicas import read_replicas
 from konductor_core.errors import InvalidInput
-from tests.local.control.test_annotated import annotated
+from tests.local.control.annotated import annotated
 from tests.local.running import container, deployment, job, konductor, processes
 
 if TYPE_CHECKING:

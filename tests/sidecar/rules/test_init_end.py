@@ -6,8 +6,8 @@ from konductor_core import LeaseLost
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition import binding
 from konductor_sidecar.init_end import end_init
+from tests.sidecar.rules.keeping import _patient, keeping, lose, reports, restarted  # noqa: F401 - a fixture
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
-from tests.sidecar.rules.test_keeper import _patient, keeping, lose, reports, restarted  # noqa: F401 - a fixture
 from tests.support.servers import PATIENCE
 
 MIGRATING = {"init_grace_ms": 600_000, "releases_after_init": True, "takes_offers": True}

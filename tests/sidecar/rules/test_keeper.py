@@ -16,47 +16,14 @@ from konductor_core.values.durations import HEARTBEAT
 from konductor_sidecar import app_exit, hand_over, keeper
 from konductor_sidecar._sync import ledger as ledgers
 from konductor_sidecar.volume import as_grant
+from tests.sidecar.rules.keeping import _patient, keeping, lose, reports, restarted
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
 from tests.sidecar.running import UID
 from tests.support.servers import PATIENCE
 
+__all__ = ["_patient"]
+
 UNANSWERED = "Redis did not answer in time"
-
-
-@pytest.fixture(autouse=True)
-def _patient(monkeypatch):
-    """No call of these tests goes unanswered, however busy the machine is."""
-    monkeypatch.setattr(ledgers, "CALL_TIMEOUT", PATIENCE)
-    monkeypatch.setattr(ledgers, "GONE_TIMEOUT", PATIENCE / 2)
-    monkeypatch.setattr(keeper, "RELEASE_TIMEOUT", PATIENCE)
-    monkeypatch.setattr(presence, "NOTICE", 0.0)
-
-
-def keeping(sandbox, *names, ttl=None, **attributes):
-    """Return the ledger of a keeper that has taken over what `acquire` has left."""
-    sandbox.acquire(*names, ttl=ttl)
-    return restarted(sandbox, **attributes)
-
-
-def restarted(sandbox, **attributes):
-    ledger = sandbox.ledger(**attributes)
-    sandbox.said()
-    ledger.adopt_all(queues=False)
-    ledger.begin()
-    return ledger
-
-
-def lose(ledger, reason=ENDED, name=LOAD):
-    """Do what the thread that renews a lease does when it gives up."""
-    lease = next(held.lease for held in ledger.entries if held.grant.object == name)
-    lease._lose(reason)
-    lease._on_lost(lease)
-
-
-def reports(sandbox):
-    return [
-        (each.holder, each.token, each.detail) for each in sandbox.k.semaphore("load").events() if each.type == "lost"
-    ]
 
 
 def listed(sandbox):

@@ -1,0 +1,66 @@
+"""The active replica with its real wiring, in a `World`."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from konductor_core.controller import controller as wiring
+from konductor_core.controller.objects import restore
+from konductor_core.controller.settings import ControllerSettings
+from konductor_core.controller.watches.reflector import Reflector
+from konductor_core.flows.maintenance import installation
+from konductor_core.settings.config import Settings
+from konductor_core.values.installation import Mark
+from tests.controller.rules.world import OURS, ref
+
+M = "mutex/m"
+SOON = 1.0
+"""Seconds in which the replica acts on a change. That is less than the interval of any complete check."""
+
+
+async def idle(*_):
+    await asyncio.Event().wait()
+
+
+class Replica:
+    """A controller that wins the election. Only the test tells it of changes in Redis."""
+
+    def __init__(self, world):
+        self._world = world
+        redis = Settings.load({"redis_url": "unix:///nonexistent/redis.sock", "namespace": world.store.system}, {})
+        settings = ControllerSettings(redis=redis, instance="controller-0", host="127.0.0.1", port=0)
+        self.controller = wiring.Controller(settings, None)
+
+    async def lead(self):
+        self._world.start(self.controller.leader)
+        await self._world.wait(SOON)
+        return self
+
+    async def apply(self, name, **spec):
+        self._world.add_resource(name, spec)
+        await self.notice(name)
+
+    async def notice(self, name):
+        self.controller.queue.add(ref(name))
+        await self._world.wait(SOON)
+
+
+@pytest.fixture(autouse=True)
+def _without_sockets(world, monkeypatch):
+    monkeypatch.setattr(wiring, "View", lambda: world.view)
+    monkeypatch.setattr(wiring, "Store", lambda _: world.store)
+    monkeypatch.setattr(wiring, "connect", lambda *_: world.api)
+    monkeypatch.setattr(wiring, "FunctionLoader", lambda *_: None)
+    monkeypatch.setattr(wiring, "Leader", lambda _store, _settings, work: SimpleNamespace(leads=True, run=work))
+    monkeypatch.setattr(wiring.Controller, "_follow_redis", idle)
+    for part in (Reflector, wiring.ConnectionSecrets, wiring.RedisTls, wiring.Quotas):
+        monkeypatch.setattr(part, "run", idle)
+    world.view.synced = True
+    world.k.driver.run(installation.write_mark(Mark(OURS)))
+
+
+async def lose_data(world, namespaces="*"):
+    """Delete all keys of the namespaces, and wait for the next check of the markers."""
+    world.redis.delete(*world.redis.keys(f"konductor:{{{namespaces}}}:*"))
+    await world.wait(restore.INTERVAL + SOON)

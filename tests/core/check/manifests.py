@@ -1,0 +1,39 @@
+"""Manifests for `koncli check`, and its findings."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from koncli.commands.check import examine
+from konductor_core.check.pipeline import Part, read_parts
+
+if TYPE_CHECKING:
+    from konductor_core.check.check import Report
+    from tests.local.running import Manifest
+
+PIPELINES = Path(__file__).parents[2] / "pipelines"
+FOLDERS = sorted({str(each.parent.relative_to(PIPELINES)) for each in PIPELINES.glob("*/**/*.yaml")})
+
+
+def example(folder: str, file: str = "", old: str = "", new: str = "") -> Report:
+    """Check an example after the first `old` in one of its files was replaced."""
+    parts = []
+    for path in sorted((PIPELINES / folder).glob("*.yaml")):
+        text = path.read_text(encoding="utf-8")
+        if path.name == file:
+            assert old in text
+            text = text.replace(old, new, 1)
+        parts += read_parts(text, path.name)
+    return examine(parts)
+
+
+def job(name, annotations, command="work"):
+    metadata = {"annotations": {f"konductor.io/{key}": value for key, value in {"run": "v1", **annotations}.items()}}
+    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app", "command": command.split()}]}
+    template = {"metadata": metadata, "spec": spec}
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": {"template": template}}
+
+
+def checked(*documents: Manifest, namespace: str | None = None) -> Report:
+    return examine([Part(each, "all.yaml", line) for line, each in enumerate(documents, 1)], namespace)

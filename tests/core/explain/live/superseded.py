@@ -1,0 +1,16 @@
+"""The failures of superseded work, for the scenes that `explain` reads."""
+
+from konductor_core.models import Failure
+from tests.support.scenes import NOW, barrier
+
+
+def failure(job, **facts):
+    return Failure(id=job, job=job, reason="it has exited", at_ms=NOW, lost=1, **facts)
+
+
+def dropped(name, *failures, **fields):
+    return barrier(name, 1, failures=failures, **{"is_superseded": True} | fields)
+
+
+LOSER = failure("deploy", is_superseded=True, waited_for="mutex/m")
+TIMED_OUT = {"phase": "Failed", "reason": "timeout"}
