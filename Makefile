@@ -34,8 +34,8 @@ WITH :=
 MORE :=
 AT_ONCE :=
 SCENARIOS = --seed='$(SEED)' --only='$(ONLY)' --with='$(WITH)' $(MORE:%=--more=%) $(AT_ONCE:%=--at-once=%)
-# The release that `make test-upgrade` starts with: 0.3.0.
-FROM := 1a0a83f
+# The release that `make test-upgrade` starts with: by default the latest.
+FROM = $(shell $(BIN)/python -m tools.releases)
 # The tools from PyPI that `make test-recipes` installs. It skips the trials of a tool that is not installed.
 TOOLS := $(filter-out %-oldest,$(basename $(notdir $(wildcard tests/recipes/requirements/*.txt))))
 ON_CLUSTER = $(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --context='$(E2E_CONTEXT)' --load='$(E2E_LOAD)'

@@ -12,24 +12,26 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from tools.releases import releases
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 __all__ = ["PRESENT", "RELEASE", "pythons"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
-RELEASE: Final = "83b5bbe"
+RELEASE: Final = releases()[-1]
 PRESENT: Final = "the present code"
 
 
 @contextmanager
-def pythons(release: str = RELEASE) -> Iterator[dict[str, list[str]]]:
+def pythons() -> Iterator[dict[str, list[str]]]:
     """Yield for each version the command of a Python that imports it."""
     parts = ("konductor_core", "koncli", "sidecar", "webhook", "deploy")
-    archive = subprocess.check_output(["git", "archive", "--format=zip", release, *parts], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", "--format=zip", RELEASE, *parts], cwd=ROOT)
     with tempfile.TemporaryDirectory() as folder:
         zipfile.ZipFile(io.BytesIO(archive)).extractall(folder)
-        yield {PRESENT: _python(ROOT), release: _python(Path(folder))}
+        yield {PRESENT: _python(ROOT), RELEASE: _python(Path(folder))}
 
 
 def _python(root: Path) -> list[str]:

@@ -9,12 +9,11 @@ from typing import Final
 
 from benchmarks.figures import Line, at_least, line, ratios
 from benchmarks.harness import NAMESPACE, Place, interleave
-from benchmarks.last_release import PRESENT, pythons
+from benchmarks.last_release import PRESENT, RELEASE, pythons
 
 __all__ = ["TITLE", "run"]
 
 TITLE: Final = "Acquire and release, beside the last release"
-RELEASE: Final = "1a0a83f"
 PAIRS: Final = 100
 """Pairs in a round."""
 
@@ -37,7 +36,7 @@ for _ in sys.stdin:
 
 def run(place: Place) -> list[Line]:
     """Let a process of each version take turns, with hiredis and without, as in the images."""
-    with pythons(RELEASE) as commands:
+    with pythons() as commands:
         return [figure for parser in ("with", "without") for figure in _compare(place, commands, parser)]
 
 

@@ -16,8 +16,10 @@ from tests.e2e.pods import annotated, ended, job
 from tests.e2e.programs import konductor
 from tests.support import needs
 from tests.support.servers import until
+from tools.releases import SIXTH, releases, since
 
 RELEASE = os.environ.get("KONDUCTOR_E2E_RELEASE", "")
+LACKS_BOUND_LEASES = RELEASE in set(releases()) - set(since(SIXTH))
 STAY = "trap exit TERM; sleep 3600 & wait"
 TOKEN = "cat /var/run/konductor/grants/mutex-*/token"
 STEP = {"run": "v1", "acquire_mutex": "staging", "hold_until": "barrier/tested"}
@@ -141,7 +143,8 @@ def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_or
     namespace.apply(annotated("bare-waiter", TOKEN, acquire_mutex="bare", sidecar="false"))
     namespace.until_status("mutex/bare", {"waiting": 1})
     helm("rollback", "konductor")
-    assert "sidecar" in namespace.refused(annotated("bare-new", TOKEN, acquire_mutex="bare", sidecar="false"))
+    if LACKS_BOUND_LEASES:
+        assert "sidecar" in namespace.refused(annotated("bare-new", TOKEN, acquire_mutex="bare", sidecar="false"))
     assert queue_up(namespace, "fourth", 4).endswith(RELEASE)
     state["mutex/queue"]["waiters"].append("fourth")
     assert leases_and_queues(namespace) == state
@@ -157,7 +160,10 @@ def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_or
     assert namespace.get("mutex/bare")["status"]["holder"] == "bare-holder"
     namespace("delete", "pod/bare-holder")
     namespace.until_status("mutex/bare", {"waiting": 0})
-    assert namespace.get("pod/bare-waiter")["spec"]["schedulingGates"]
+    if LACKS_BOUND_LEASES:
+        assert namespace.get("pod/bare-waiter")["spec"]["schedulingGates"]
+    else:
+        ended(namespace, "bare-waiter")
 
     upgrade()
     ended(namespace, "bare-waiter")

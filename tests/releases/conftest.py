@@ -10,24 +10,16 @@ import pytest
 from tests.cli.running import ROOT
 from tests.controller.conftest import _no_pod
 from tests.support import needs
+from tools.releases import releases
 
 __all__ = ["_no_pod"]
-
-FIRST, SECOND, THIRD, FOURTH, FIFTH = "1be131b", "76ed8dc", "83b5bbe", "d57fbae", "1a0a83f"
-"""The releases without a tag. The first sends scripts, the second has keys and windows, the third participants,
-the fourth members, slots and pauses, and the fifth installations, hold records and history."""
 
 
 def _git(*arguments):
     return subprocess.run([needs.program("git"), "-C", str(ROOT), *arguments], capture_output=True, check=False)
 
 
-def _releases():
-    tags = ROOT.joinpath(".git").exists() and _git("tag", "--merged", "HEAD", "v*").stdout.decode().split()
-    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, *(tags or ())]
-
-
-@pytest.fixture(scope="session", params=_releases())
+@pytest.fixture(scope="session", params=releases())
 def release(request):
     return request.param
 

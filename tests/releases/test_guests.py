@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import Konductor, WouldBlock
-from tests.releases.conftest import SECOND
 from tests.releases.programs import koncli
 from tests.support.servers import until
+from tools.releases import SECOND
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

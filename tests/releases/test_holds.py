@@ -4,12 +4,12 @@ import pytest
 
 from konductor_core import LeaseLost
 from konductor_core.flows import holds
-from tests.releases.conftest import FIFTH, FOURTH
 from tests.releases.programs import RUN, k, mutex, new_pod, old
+from tools.releases import FOURTH, since
 
 __all__ = ["k", "mutex", "old"]
 
-pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FOURTH, FIFTH], indirect=True)]
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", since(FOURTH), indirect=True)]
 
 
 def old_pod(old):

@@ -5,12 +5,12 @@ from contextlib import ExitStack
 import pytest
 
 from konductor_core import Konductor
-from tests.releases.conftest import FIFTH, FOURTH
 from tests.releases.programs import mutex, old
+from tools.releases import FOURTH, since
 
 __all__ = ["mutex", "old"]
 
-pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FOURTH, FIFTH], indirect=True)]
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", since(FOURTH), indirect=True)]
 
 
 def end(lease):

@@ -1,4 +1,4 @@
-"""The limits, paused slots, records of holds and competitors, and histories that 0.3.0 has stored open whole."""
+"""The limits, paused slots, records of holds and competitors, and histories of releases since 0.3.0 open whole."""
 
 import json
 
@@ -9,13 +9,13 @@ from konductor_core.flows import holds
 from konductor_core.flows.opening import gates
 from konductor_core.gates.evaluate import judge
 from tests.releases.comparing import lost
-from tests.releases.conftest import FIFTH
 from tests.releases.programs import RUN, k, koncli, new_pod, old
 from tests.support.servers import until
+from tools.releases import FIFTH, since
 
 __all__ = ["k", "old"]
 
-pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", [FIFTH], indirect=True)]
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", since(FIFTH), indirect=True)]
 
 DEPLOY = "k.as_pod(is_hold=True, role=import_module('konductor_core.values.members').PodRole('deploy', run='v1'))"
 

@@ -6,6 +6,7 @@ import asyncio
 import os
 import subprocess
 import sysconfig
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -20,12 +21,10 @@ from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.controller.tenants.namespaces import connected, secret
 from tests.docs.blocks import ROOT
-from tests.releases.conftest import FIFTH, FIRST, FOURTH, SECOND, THIRD
 from tests.releases.programs import koncli
+from tools.releases import FIFTH, FIRST, FOURTH, SECOND, THIRD, since
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
@@ -92,7 +91,7 @@ def test_an_old_client_gets_no_slot_and_its_wait_ends(past, server, tmp_path):
         assert dbs.acquire(2, timeout=0).slots == ("b", "a")
 
 
-@pytest.mark.parametrize("release", [FOURTH, FIFTH], indirect=True)
+@pytest.mark.parametrize("release", since(FOURTH), indirect=True)
 def test_an_old_client_gets_only_the_slots_without_a_pause(past, server, tmp_path):
     with koncli(server.url, past, tmp_path) as old:
         dbs = old.k.semaphore("dbs")
@@ -136,12 +135,17 @@ def test_the_status_says_that_an_old_client_has_defined_a_paused_object(past, se
         assert old.start("semaphore", "acquire", "db", "--holder", "second").end().code == 4
 
 
+def has_the_present_functions(past):
+    return any(path.read_text() == SOURCE for path in Path(past.split(os.pathsep)[0]).rglob("functions.lua"))
+
+
 def test_a_pod_whose_release_no_controller_has_loaded_says_so(
     release: str, past: str, fresh_server: FreshServer, tmp_path: Path
 ) -> None:
     server = fresh_server()
     with server.client() as admin:
-        admin.function_load(SOURCE)
+        if not has_the_present_functions(past):
+            admin.function_load(SOURCE)
         admin.execute_command("ACL", "SETUSER", "etl", "on", ">pw", *acl.tenant("etl"))
     with koncli(server.url.replace("unix://", "unix://etl:pw@"), past, tmp_path) as old:
         said = old.start("barrier", "status", "b").end()
@@ -167,7 +171,8 @@ async def test_the_controller_can_be_rolled_back_and_upgraded_again_while_locks_
                 controller.process.terminate()  # as a rollout does: a killed one would lead until its lease expires
                 await controller.ended()
     with any_server.client(decode_responses=True) as admin:
-        assert len(admin.function_list(library="konductor_*")) > 1 + (release != FIRST), "the reserve, and each version"
+        versions = 1 if release == FIRST or has_the_present_functions(past) else 2
+        assert len(admin.function_list(library="konductor_*")) > versions, "the reserve, and each version"
 
 
 async def test_the_controller_of_the_release_leaves_a_living_guest_alone(past, any_server, tmp_path, monkeypatch):
@@ -227,7 +232,7 @@ async def test_only_the_cluster_of_the_release_claims_its_redis_and_keeps_its_lo
         assert len(urls) == 1
 
 
-@pytest.mark.parametrize("release", [FIFTH], indirect=True)
+@pytest.mark.parametrize("release", since(FIFTH), indirect=True)
 async def test_the_claim_and_the_login_of_the_release_last_through_an_upgrade_and_a_rollback(
     past, fresh_server, tmp_path, monkeypatch
 ):

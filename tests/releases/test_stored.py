@@ -16,8 +16,8 @@ from tests.controller.emulation.jobs import Job
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
 from tests.releases.comparing import lost
-from tests.releases.conftest import SECOND, THIRD
 from tests.support.servers import until
+from tools.releases import SECOND, THIRD
 
 pytestmark = pytest.mark.extended
 

@@ -1,0 +1,41 @@
+"""The releases that tests and benchmarks run beside the present code. `python -m tools.releases` prints the latest."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+from typing import Final
+
+__all__ = ["FIFTH", "FIRST", "FOURTH", "SECOND", "SIXTH", "THIRD", "releases", "since"]
+
+ROOT: Final = Path(__file__).resolve().parent.parent
+
+# The releases without a tag, each with what its stored format has added.
+FIRST: Final = "1be131b"
+SECOND: Final = "76ed8dc"  # keys and windows
+THIRD: Final = "83b5bbe"  # participants and guests
+FOURTH: Final = "d57fbae"  # 0.2.0: members, holds, slots and pauses
+FIFTH: Final = "1a0a83f"  # 0.3.0: installations, hold records and history
+SIXTH: Final = "c0dd69f"  # 0.4.0: WaitRecords and bound leases
+
+
+def releases() -> list[str]:
+    """Return the commit or the tag of every release, the oldest first."""
+    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, *_tags()]
+
+
+def since(release: str) -> list[str]:
+    """Return a release and all later ones."""
+    known = releases()
+    return known[known.index(release) :]
+
+
+def _tags() -> list[str]:
+    if not (ROOT / ".git").exists():  # a source distribution has no history
+        return []
+    command = ["git", "tag", "--merged", "HEAD", "--sort=version:refname", "v*"]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False).stdout.split()  # noqa: S603
+
+
+if __name__ == "__main__":
+    print(releases()[-1])
