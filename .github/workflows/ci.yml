@@ -8,8 +8,13 @@ permissions:
   contents: read
 jobs:
   test:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
+    name: ${{ matrix.part }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [checks, quick, extended, jitter, libraries, faults, cluster]
     steps:
       - uses: actions/checkout@v7.0.1
         with:
@@ -18,4 +23,9 @@ jobs:
       - uses: actions/setup-python@v7.0.0
         with:
           python-version: "3.11"
-      - run: bash .ci/run
+      - uses: mamba-org/setup-micromamba@v3.2.1  # .ci/install takes programs from conda-forge
+        with:
+          init-shell: none
+      - run: bash .ci/run "$PART"
+        env:
+          PART: ${{ matrix.part }}

@@ -14,7 +14,7 @@ jobs:
       contents: read
 
   packages:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
       contents: read
@@ -42,7 +42,7 @@ jobs:
 
   images:
     needs: [test, packages]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:
       contents: read
@@ -86,7 +86,7 @@ jobs:
 
   signatures:
     needs: images
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
       attestations: write
@@ -137,7 +137,7 @@ jobs:
 
   chart:
     needs: images
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
       contents: read
@@ -169,7 +169,7 @@ jobs:
   # PyPI trusts this workflow with the environment "pypi": https://docs.pypi.org/trusted-publishers/
   pypi:
     needs: [signatures, chart]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 10
     environment: pypi
     permissions:
@@ -185,7 +185,7 @@ jobs:
 
   release:
     needs: [images, pypi]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
       attestations: write

@@ -8,7 +8,7 @@ permissions: {}
 jobs:
   test:
     name: make ${{ matrix.target }}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 240
     permissions:
       contents: read
@@ -24,6 +24,9 @@ jobs:
       - uses: actions/setup-python@v7.0.0
         with:
           python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v3.2.1  # .ci/install takes programs from conda-forge
+        with:
+          init-shell: none
       - run: bash .ci/install
       - run: make "$TARGET"
         env:

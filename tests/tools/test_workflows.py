@@ -50,6 +50,20 @@ def test_every_action_has_a_version_and_every_job_its_rights(name: str) -> None:
         assert [job for job, fields in jobs(name).items() if "permissions" not in fields] == []
 
 
+def test_the_parallel_jobs_of_ci_are_all_parts_of_its_script() -> None:
+    script = (ROOT / ".ci/run").read_text(encoding="utf-8")
+    parts = jobs("ci.yml")["test"]["strategy"]["matrix"]["part"]
+    assert parts == re.findall(r"^part_(\w+)\(\)", script, re.MULTILINE)
+    assert f"PARTS=({' '.join(parts)})" in script
+
+
+def test_every_job_pins_its_image_and_installs_the_conda_that_it_needs() -> None:
+    all_jobs = [job for name in WORKFLOWS for job in jobs(name).values() if "steps" in job]
+    assert {job["runs-on"] for job in all_jobs} == {"ubuntu-24.04"}
+    installing = [str(job["steps"]) for job in all_jobs if "bash .ci/" in str(job["steps"])]
+    assert ["setup-micromamba" in steps.partition("bash .ci/")[0] for steps in installing] == [True, True]
+
+
 def resolved(text: str, known: Mapping[str, str]) -> str:
     """Return text with its expressions replaced, as the forge does it."""
     return re.sub(r"\$\{\{ (\S+) \}\}", lambda expression: known[expression[1]], text)
