@@ -53,8 +53,11 @@ LOCK = $(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11
   --no-annotate --no-header --no-emit-index-url --no-emit-find-links
 VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
 
+##@ Start here
+
 help: ## say what the targets do
-	@sed -n 's/^\([a-z-]*\):.*## /  make \1\t/p' Makefile
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
+	  /^[a-z-]+:.*## / { printf "  make %-20s %s\n", $$1, $$2 }' Makefile
 
 demo: $(VENV)/.local ## run the ETL pipeline of examples/ on this machine
 	$(BIN)/koncli local run examples/etl-pipeline --then 'load-data --report --target=etl-data-pvc/warehouse.db'
@@ -63,11 +66,57 @@ demo: $(VENV)/.local ## run the ETL pipeline of examples/ on this machine
 test: $(VENV)/.test ## run the quick tier of the tests: every rule, and each program once; it needs no other program
 	$(PYTEST) --tier quick $(PYTEST_ARGS)
 
+##@ Before a commit
+
+lint: $(VENV)/.all ## ruff, mypy, import-linter, and luacheck where it is installed
+	$(BIN)/ruff check .
+	$(BIN)/ruff format --check .
+	$(BIN)/mypy
+	$(BIN)/mypy --scripts-are-modules examples/*/bin/[a-z]*
+	$(BIN)/lint-imports
+	$(BIN)/python -m tools.lint_lua
+
+generate: $(VENV)/.all tools ## write the files that are made from the code
+	$(BIN)/python -m tools.generate
+
+verify: $(VENV)/.all tools ## fail if a generated file differs from what the code would write
+	$(BIN)/python -m tools.generate --check
+
+test-fast: $(VENV)/.all ## run the tests that start no servers, in less than half a minute
+	$(PYTEST) -m 'not server' tests/core tests/flows tests/webhook tests/docs $(PYTEST_ARGS)
+
 test-extended: $(VENV)/.all ## run the other tier; what a program is missing for is skipped, unless CI=true
 	$(PYTEST) --tier extended $(PYTEST_ARGS)
 
 test-all: $(VENV)/.all ## run both tiers
 	$(PYTEST) $(PYTEST_ARGS)
+
+##@ Tests of races, failures and libraries
+
+test-jitter: $(VENV)/.all ## run the tests of controller and webhook with random delays of their calls; SEEDS='1 2 3'
+	@for seed in $(SEEDS); do \
+	  echo "delays of seed $$seed"; \
+	  $(PYTEST) --jitter $$seed tests/controller tests/webhook $(addprefix --ignore ,$(WITHOUT_CALLS)) $(PYTEST_ARGS) || exit 1; \
+	done
+
+faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
+	@for run in $$(seq $(RUNS)); do \
+	  echo "fault suite, run $$run of $(RUNS)"; \
+	  $(PYTEST) tests/faults $(PYTEST_ARGS) || exit 1; \
+	done
+
+test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-py that Konductor allows
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest redis==$(OLDEST_REDIS)
+	PYTHONPATH=$(abspath $(VENV))/oldest $(PYTEST) -m connections $(PYTEST_ARGS)
+
+test-hiredis: $(VENV)/.all ## run the quick tests of connections with hiredis, which redis-py uses if it is installed
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/hiredis hiredis
+	PYTHONPATH=$(abspath $(VENV))/hiredis $(PYTEST) --tier quick -m connections $(PYTEST_ARGS)
+
+test-airflow-oldest: $(VENV)/.all tool-airflow-oldest ## run the tests of the Airflow provider with the oldest Airflow that it allows
+	KONDUCTOR_TEST_AIRFLOW=airflow-oldest $(BIN)/python -m pytest tests/recipes/airflow/test_provider.py $(PYTEST_ARGS)
+
+##@ Tests of images, and on a cluster
 
 test-images: $(VENV)/.all tools ## build packages, chart and images, and run the images with podman, where it is installed
 	$(BIN)/python -m pytest tests/images $(PYTEST_ARGS)
@@ -89,25 +138,7 @@ scenarios: $(VENV)/.all tools ## try the features of pods together on a throwawa
 	@$(ON_CLUSTER) --module=tests.e2e.scenarios -- $(SCENARIOS) \
 	  $(foreach name,KUBERNETES E2E_CONTEXT E2E_LOAD,--repeat-with='$(name)=$($(name))')
 
-test-fast: $(VENV)/.all ## run the tests that start no servers, in less than half a minute
-	$(PYTEST) -m 'not server' tests/core tests/flows tests/webhook tests/docs $(PYTEST_ARGS)
-
-test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-py that Konductor allows
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest redis==$(OLDEST_REDIS)
-	PYTHONPATH=$(abspath $(VENV))/oldest $(PYTEST) -m connections $(PYTEST_ARGS)
-
-test-airflow-oldest: $(VENV)/.all tool-airflow-oldest ## run the tests of the Airflow provider with the oldest Airflow that it allows
-	KONDUCTOR_TEST_AIRFLOW=airflow-oldest $(BIN)/python -m pytest tests/recipes/airflow/test_provider.py $(PYTEST_ARGS)
-
-test-hiredis: $(VENV)/.all ## run the quick tests of connections with hiredis, which redis-py uses if it is installed
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/hiredis hiredis
-	PYTHONPATH=$(abspath $(VENV))/hiredis $(PYTEST) --tier quick -m connections $(PYTEST_ARGS)
-
-test-jitter: $(VENV)/.all ## run the tests of controller and webhook with random delays of their calls; SEEDS='1 2 3'
-	@for seed in $(SEEDS); do \
-	  echo "delays of seed $$seed"; \
-	  $(PYTEST) --jitter $$seed tests/controller tests/webhook $(addprefix --ignore ,$(WITHOUT_CALLS)) $(PYTEST_ARGS) || exit 1; \
-	done
+##@ How much the tests find
 
 coverage: $(VENV)/.all ## measure the branches that `make test` and `make test-all` cover, in all of their processes
 	$(BIN)/python -m tools.branches $(PYTEST) $(PYTEST_ARGS)
@@ -115,14 +146,7 @@ coverage: $(VENV)/.all ## measure the branches that `make test` and `make test-a
 mutants: $(VENV)/.mutants ## plant bugs in the modules of [tool.mutmut] in pyproject.toml; MUTANTS='koncli.rerun.cron.*' for a part
 	$(BIN)/python -m tools.mutants $(if $(MUTANTS),'$(MUTANTS)')
 
-faults: $(VENV)/.all ## run the fault suite, RUNS times with a seed each; KONDUCTOR_FAULT_SEED repeats one
-	@for run in $$(seq $(RUNS)); do \
-	  echo "fault suite, run $$run of $(RUNS)"; \
-	  $(PYTEST) tests/faults $(PYTEST_ARGS) || exit 1; \
-	done
-
-measure-loss: $(VENV)/.all ## measure what a failover loses with and without KONDUCTOR_MIN_REPLICAS; ROUNDS=10
-	$(BIN)/python -m tests.faults.measure $(ROUNDS)
+##@ Benchmarks
 
 bench: $(BENCH)/.bench ## measure speed beside peers, for about half an hour; results and how to read them: docs/performance.md
 	$(BENCH)/bin/python -m benchmarks $(BENCH_ARGS)
@@ -145,26 +169,19 @@ bench-failover: $(VENV)/.all tools ## measure how long grants stop in a failover
 bench-page: $(VENV)/.all ## measure how soon a browser shows the page of koncli ui, and what that costs Redis
 	$(BIN)/python -m benchmarks.page $(BENCH_ARGS)
 
-pictures: $(VENV)/.all ## make the pictures of docs/ui.md from the running page
-	$(BIN)/python -m tools.pictures
+measure-loss: $(VENV)/.all ## measure what a failover loses with and without KONDUCTOR_MIN_REPLICAS; ROUNDS=10
+	$(BIN)/python -m tests.faults.measure $(ROUNDS)
+
+##@ The manual
 
 docs: $(VENV)/.all ## build the searchable site of the manual in build/site; a broken link fails it
 	NO_MKDOCS_2_WARNING=1 $(BIN)/python -m mkdocs build --config-file tools/site/mkdocs.yml
 	@echo 'To read it: $(BIN)/python -m http.server --bind 127.0.0.1 --directory build/site'
 
-lint: $(VENV)/.all ## ruff, mypy, import-linter, and luacheck where it is installed
-	$(BIN)/ruff check .
-	$(BIN)/ruff format --check .
-	$(BIN)/mypy
-	$(BIN)/mypy --scripts-are-modules examples/*/bin/[a-z]*
-	$(BIN)/lint-imports
-	$(BIN)/python -m tools.lint_lua
+pictures: $(VENV)/.all ## make the pictures of docs/ui.md from the running page
+	$(BIN)/python -m tools.pictures
 
-generate: $(VENV)/.all tools ## write the files that are made from the code
-	$(BIN)/python -m tools.generate
-
-verify: $(VENV)/.all tools ## fail if a generated file differs from what the code would write
-	$(BIN)/python -m tools.generate --check
+##@ Build, install and release
 
 dist: $(VENV)/.made ## build the wheel and the source distribution in dist/
 	@$(BIN)/python -m tools.dist packages
@@ -195,6 +212,8 @@ lock: $(VENV)/.made ## lock the newest versions of what images contain and packa
 
 release: $(VENV)/.all tools ## make the release VERSION=1.2.3: set the version, date the changelog, commit and tag
 	@$(BIN)/python -m tools.release $(VERSION)
+
+##@ This machine
 
 tools: $(VENV)/.all ## install helm and kubectl from conda-forge, unless they are on the path
 	@$(BIN)/python -m tools.binaries helm kubectl >/dev/null
