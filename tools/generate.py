@@ -45,7 +45,15 @@ def code() -> dict[str, str]:
 
 
 def rendered() -> dict[str, str]:
-    """Return the same for every generated file. This runs the generated code, which must be up to date."""
+    """Return the same for every generated or stamped file. This runs the generated code, which must be up to date."""
+    from tools.stamps import stamped
+
+    pages = stamped()
+    return {**pages, **generated(pages)}
+
+
+def generated(pages: dict[str, str]) -> dict[str, str]:
+    """Return the same without the `pages` and other files that only get a stamp."""
     from koncli.root import root
     from tools import koncli_options
     from tools.annotation_reference import annotation_reference
@@ -56,13 +64,10 @@ def rendered() -> dict[str, str]:
     from tools.reference.library import library_page
     from tools.reference.metrics import metrics_page
     from tools.reference.resources import json_schemas, resources_page
-    from tools.stamps import stamped
     from tools.surface import cluster, entries, library, outputs, programs
 
     surface = entries.listed().union(*(each.entries() for each in (cluster, library, outputs, programs)))
-    pages = stamped()
     return {
-        **pages,
         **example_files(pages),
         entries.FILE: entries.as_text(surface),
         koncli_options.FILE: koncli_options.options_module(root),
