@@ -49,10 +49,11 @@ def test_every_alert_is_a_query_over_metrics_that_exist() -> None:
         assert used(alert["expr"]) <= exported(), alert["alert"]
 
 
-@pytest.mark.parametrize("query", QUERIES)
-def test_every_query_of_the_dashboard_is_over_metrics_that_exist(query: str) -> None:
-    promql_parser.parse(query.replace("$__rate_interval", "1m"))
-    assert used(query) <= exported()
+def test_every_query_of_the_dashboard_is_over_metrics_that_exist() -> None:
+    assert QUERIES
+    for query in QUERIES:
+        promql_parser.parse(query.replace("$__rate_interval", "1m"))
+    assert {metric for query in QUERIES for metric in used(query)} - exported() == set()
 
 
 @pytest.mark.extended

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 import tomllib
 
-import pytest
-
 from konductor_core.values import durations
 from konductor_core.values.durations import to_text
 from tests.docs.blocks import ROOT
@@ -30,11 +28,14 @@ def test_no_guarantee_stands_outside_a_heading_of_its_own() -> None:
     assert with_text == ["Limitations", "Timeouts and defaults"]
 
 
-@pytest.mark.parametrize("test_id", sorted({each for ids in TESTS.values() for each in ids}))
-def test_a_named_test_exists(test_id: str) -> None:
+def is_a_test(test_id: str) -> bool:
     path, _, name = test_id.partition("::")
-    assert name.startswith("test_")
-    assert re.search(rf"^(async )?def {re.escape(name)}\(", (ROOT / path).read_text(encoding="utf-8"), re.MULTILINE)
+    text = (ROOT / path).read_text(encoding="utf-8") if (ROOT / path).is_file() else ""
+    return name.startswith("test_") and bool(re.search(rf"^(async )?def {re.escape(name)}\(", text, re.MULTILINE))
+
+
+def test_every_named_test_exists() -> None:
+    assert [test_id for ids in TESTS.values() for test_id in ids if not is_a_test(test_id)] == []
 
 
 def test_the_numbers_are_those_of_the_code() -> None:

@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 import re
-
-import pytest
+from typing import TYPE_CHECKING
 
 from tests.docs.blocks import PAGES, ROOT
 from tests.docs.headings import FENCED, anchors
 
+if TYPE_CHECKING:
+    from pathlib import Path
+
 _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 
 
-@pytest.mark.parametrize("page", [*PAGES, "docs/cli.md", "CHANGELOG.md"])
-def test_every_relative_link_leads_to_a_file_and_heading_that_exist(page: str) -> None:
-    here = ROOT / page
-    for link in _LINK.findall(FENCED.sub("", here.read_text(encoding="utf-8"))):
-        if "://" in link:
-            continue
-        path, _, anchor = link.partition("#")
-        target = (here.parent / path).resolve() if path else here
-        assert target.exists(), f"{page}: {link}"
-        assert not anchor or anchor in anchors(target), f"{page}: {link}"
+def leads_somewhere(page: Path, link: str) -> bool:
+    path, _, anchor = link.partition("#")
+    target = (page.parent / path).resolve() if path else page
+    return target.exists() and (not anchor or anchor in anchors(target))
+
+
+def test_every_relative_link_leads_to_a_file_and_heading_that_exist() -> None:
+    broken = []
+    for page in (*PAGES, "docs/cli.md", "CHANGELOG.md"):
+        links = _LINK.findall(FENCED.sub("", (ROOT / page).read_text(encoding="utf-8")))
+        broken += [f"{page}: {link}" for link in links if "://" not in link and not leads_somewhere(ROOT / page, link)]
+    assert broken == []
 
 
 def test_the_readme_leads_to_every_page() -> None:

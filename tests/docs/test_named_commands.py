@@ -3,7 +3,6 @@
 import re
 
 import click
-import pytest
 
 from koncli.root import root
 from tests.docs.blocks import PAGES, ROOT
@@ -12,11 +11,15 @@ EXAMPLES = sorted(path.relative_to(ROOT).as_posix() for path in ROOT.glob("examp
 _CALL = re.compile(r"(?:`|^    |^\$ )koncli ([a-z][a-z-]*)(?:[ \n]([a-z][a-z-]*))?", re.MULTILINE)
 
 
-@pytest.mark.parametrize("page", [*PAGES, *EXAMPLES])
-def test_a_page_names_only_commands_that_exist(page):
+def exists(first, second):
     context = click.Context(root)
-    for first, second in _CALL.findall((ROOT / page).read_text(encoding="utf-8")):
-        command = root.get_command(context, first)
-        assert command, f"koncli {first}"
-        if second and isinstance(command, click.Group):
-            assert command.get_command(context, second), f"koncli {first} {second}"
+    command = root.get_command(context, first)
+    if second and isinstance(command, click.Group):
+        command = command.get_command(context, second)
+    return command is not None
+
+
+def test_the_pages_name_only_commands_that_exist():
+    calls = [(page, *call) for page in (*PAGES, *EXAMPLES) for call in _CALL.findall((ROOT / page).read_text("utf-8"))]
+    assert calls
+    assert [f"{page}: koncli {first} {second}" for page, first, second in calls if not exists(first, second)] == []

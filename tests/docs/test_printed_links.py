@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 
-import pytest
-
 from tests.docs.blocks import ROOT
 from tests.docs.headings import anchors
 
@@ -39,12 +37,17 @@ PRINTED = [
 ]
 
 
-@pytest.mark.parametrize("link, promised", PRINTED)
-def test_a_printed_link_leads_to_what_it_promises(link, promised):
+def text_at(link):
+    """Return the page or the section to which a link leads; nothing if that is gone."""
     name, _, anchor = link.partition("#")
     page = ROOT / "docs" / name
+    if not page.is_file() or (anchor and anchor not in anchors(page)):
+        return ""
     text = page.read_text(encoding="utf-8")
     if anchor:
-        assert anchor in anchors(page)
         (text,) = (part for part in re.split(r"\n#+ ", text) if part.lower().replace(" ", "-").startswith(anchor))
-    assert promised in " ".join(text.split())
+    return " ".join(text.split())
+
+
+def test_every_printed_link_leads_to_what_it_promises():
+    assert [(link, promised) for link, promised in PRINTED if promised not in text_at(link)] == []

@@ -81,29 +81,41 @@ def test_the_reference_is_what_the_commands_say() -> None:
         assert (ROOT / path).read_text(encoding="utf-8") == text, f"{path} is out of date: run make generate"
 
 
-@pytest.mark.parametrize("path, command", [pytest.param(*each, id=each[0]) for each in commands()])
-def test_every_command_is_documented_with_an_example(path: str, command: click.Command) -> None:
-    assert command.help
-    section = _section_of(path)
-    assert any(f"\n$ {line}\n" in section for line in example_lines())
-    example: Any = getattr(command, "example", "")
-    assert path in example or f"status {path.split()[1]}" in example, f"{path} has no example of itself"
+def test_every_command_is_documented_with_an_example() -> None:
+    missing = []
+    for path, command in commands():
+        example: Any = getattr(command, "example", "")
+        section = _section_of(path)
+        if not command.help:
+            missing.append(f"{path}: a help text")
+        if not any(f"\n$ {line}\n" in section for line in example_lines()):
+            missing.append(f"{path}: an example on the page")
+        if path not in example and f"status {path.split()[1]}" not in example:
+            missing.append(f"{path}: an example of itself")
+    assert missing == []
 
 
-@pytest.mark.parametrize("path, command", [pytest.param(*each, id=each[0]) for each in commands()])
-def test_a_command_leads_to_its_help_arguments_and_options(path: str, command: click.Command) -> None:
+def test_every_command_leads_to_its_help_arguments_and_options() -> None:
+    assert [f"{path}: {what}" for path, command in commands() for what in _missing_on_the_page(path, command)] == []
+
+
+def _missing_on_the_page(path: str, command: click.Command) -> Iterator[str]:
     section = _section_of(path)
-    assert _flat((command.help or "").partition("\f")[0]) in _flat(section)
-    usage = next(line for line in section.splitlines() if "[OPTIONS]" in line)
+    if _flat((command.help or "").partition("\f")[0]) not in _flat(section):
+        yield "its help text"
+    usage = next((line for line in section.splitlines() if "[OPTIONS]" in line), "")
+    if not usage:
+        yield "its usage"
     rows = _option_rows(_section("koncli")) + _option_rows(section) + _shared_rows_named_in(section)
     for param in command.params:
         if isinstance(param, click.Argument):
-            assert (param.metavar or param.human_readable_name.upper()).removesuffix("...") in usage
+            if (param.metavar or param.human_readable_name.upper()).removesuffix("...") not in usage:
+                yield f"the argument {param.name}"
         elif isinstance(param, click.Option) and not param.hidden:
             names = [f"`{name}`" for name in (*param.opts, *param.secondary_opts)]
             found = [meaning for label, meaning in rows if all(name in label for name in names)]
-            assert len(found) == 1, f"{path} {names}: {found}"
-            assert found[0].startswith(_flat(param.help or "")), f"{path} {names}"
+            if len(found) != 1 or not found[0].startswith(_flat(param.help or "")):
+                yield f"exactly one row with the help of {names}, instead of {found}"
 
 
 def test_no_option_is_described_twice() -> None:
@@ -136,11 +148,12 @@ def _section(heading: str) -> str:
 
 
 def _section_of(path: str) -> str:
-    """Return the section of a command: its own, or the shared one to which its group links."""
+    """Return the section of a command: its own, or the shared one to which its group links, or nothing."""
     if own := _section(path):
         return own
     group, _, verb = path.rpartition(" ")
-    assert f"[`{path}`](#koncli-kind-{verb})" in _section(group), f"{path} is not on the page"
+    if f"[`{path}`](#koncli-kind-{verb})" not in _section(group):
+        return ""
     return _section(f"koncli KIND {verb}")
 
 

@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 from koncli.commands.check import examine
 from konductor_core.check.pipeline import read_parts
 from konductor_core.values.identity import Kind
@@ -21,18 +19,20 @@ NOT_CHECKED = {
 """A template of Helm, a gate that a person opens, and a wait group that a script fills."""
 
 
-@pytest.mark.parametrize("page", sorted({*TASKS} - WITHOUT_CLUSTER))
-def test_a_task_page_has_a_trial(page):
+def test_every_task_page_has_a_trial():
     trials = "".join(path.read_text() for path in ROOT.glob("tests/recipes/tasks/test_*.py"))
-    assert f'{Path(page).stem}"' in trials
+    assert [page for page in sorted({*TASKS} - WITHOUT_CLUSTER) if f'{Path(page).stem}"' not in trials] == []
 
 
-@pytest.mark.parametrize("page", sorted({*TASKS, *KINDS, "README.md"} - NOT_CHECKED))
-def test_koncli_check_has_nothing_to_say_about_the_manifests_of_a_page(page):
+def complaints_about(page):
     manifests = [block for block in blocks(page) if block.language == "yaml"]
     if page in KINDS:
         del manifests[1:]  # the later blocks are fragments
     parts = [part for block in manifests for part in read_parts(block.text, page)]
     report = examine(parts)
-    assert parts
-    assert (report.findings, report.warnings) == ((), ())
+    return [*report.findings, *report.warnings] if parts else [f"{page} has no manifest"]
+
+
+def test_koncli_check_has_nothing_to_say_about_the_manifests_of_the_pages():
+    pages = sorted({*TASKS, *KINDS, "README.md"} - NOT_CHECKED)
+    assert [complaint for page in pages for complaint in complaints_about(page)] == []

@@ -6,6 +6,7 @@ import importlib
 import os
 import subprocess
 import sys
+import warnings
 from pathlib import Path
 
 import pytest
@@ -24,12 +25,17 @@ def test_no_entry_of_the_public_surface_has_gone():
     assert not gone, as_text(gone)
 
 
-@pytest.mark.parametrize("name", MOVED)
-@pytest.mark.filterwarnings("ignore:konductor_core.explaining is deprecated")
-def test_a_former_module_warns(name):
+def warns_of_its_move(name):
     sys.modules.pop(f"konductor_core.{name}", None)
-    with pytest.warns(DeprecationWarning, match=f"konductor_core.{name} is deprecated: use"):
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
         importlib.import_module(f"konductor_core.{name}")
+    said = [str(warning.message) for warning in caught if warning.category is DeprecationWarning]
+    return any(f"konductor_core.{name} is deprecated: use" in text for text in said)
+
+
+def test_every_former_module_warns():
+    assert [name for name in MOVED if not warns_of_its_move(name)] == []
 
 
 INTERNAL = {

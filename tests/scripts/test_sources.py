@@ -61,19 +61,24 @@ def header_of(name: str) -> dict[str, list[str]]:
     return found
 
 
-@pytest.mark.parametrize("name", OPERATIONS)
-def test_an_operation_has_a_header_with_key_arguments_reply_and_guarantee(name: str) -> None:
+def has_a_complete_header(name: str) -> bool:
     header = header_of(name)
-    assert set(header) == {"KEY", "ARGV", "REPLY", "GUARANTEE"}
-    assert [len(header[word]) for word in ("KEY", "ARGV", "GUARANTEE")] == [1, 1, 1]
-    assert header["REPLY"][0].split()[:2] == ["code", "next_change_ms"]
+    return (
+        set(header) == {"KEY", "ARGV", "REPLY", "GUARANTEE"}
+        and [len(header[word]) for word in ("KEY", "ARGV", "GUARANTEE")] == [1, 1, 1]
+        and header["REPLY"][0].split()[:2] == ["code", "next_change_ms"]
+    )
 
 
-@pytest.mark.parametrize("name", OPERATIONS)
-def test_an_operation_starts_with_what_it_is_for_and_registers_itself(name: str) -> None:
-    text = text_of(f"{name}.lua")
-    assert re.match(r"-- [A-Z].+?\.\n-- KEY:", text, re.DOTALL)
-    assert re.findall(r"^operation\('(\w+)', (?:FREES|GROWS), function\(\)$", text, re.MULTILINE) == [name]
+def test_every_operation_has_a_header_with_key_arguments_reply_and_guarantee() -> None:
+    assert [name for name in OPERATIONS if not has_a_complete_header(name)] == []
+
+
+def test_every_operation_starts_with_what_it_is_for_and_registers_itself() -> None:
+    texts = {name: text_of(f"{name}.lua") for name in OPERATIONS}
+    assert [name for name, text in texts.items() if not re.match(r"-- [A-Z].+?\.\n-- KEY:", text, re.DOTALL)] == []
+    registration = re.compile(r"^operation\('(\w+)', (?:FREES|GROWS), function\(\)$", re.MULTILINE)
+    assert [name for name, text in texts.items() if registration.findall(text) != [name]] == []
 
 
 def test_the_names_of_reply_codes_are_replaced_by_the_codes() -> None:

@@ -2,7 +2,8 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import FrozenInstanceError, fields, is_dataclass
+from collections import Counter
+from dataclasses import Field, FrozenInstanceError, fields, is_dataclass
 from typing import Any
 
 import pytest
@@ -341,22 +342,25 @@ MODELS = [
 ]
 
 
-@pytest.mark.parametrize("model", MODELS)
-def test_every_field_describes_itself(model: type[Model]) -> None:
-    for each in fields(model):
-        shape = shape_of(each)
-        assert shape.form == "internal" or re.fullmatch(r"[A-Z].*\.", shape.description), each.name
-        is_fact = model in {models.Failure, models.Check} and shape.form == "internal"  # the others are times
-        is_fact |= each.name == "has_later_success"
-        assert (shape.form in {"duration", "time", "internal"}) == (each.name.endswith("_ms") or is_fact), each.name
-        assert (shape.of is not None) == (shape.form in {"list", "parts"})
+def describes_itself(model: type[Model], each: Field[Any]) -> bool:
+    shape = shape_of(each)
+    is_fact = model in {models.Failure, models.Check} and shape.form == "internal"  # the others are times
+    is_fact |= each.name == "has_later_success"
+    return (
+        (shape.form == "internal" or bool(re.fullmatch(r"[A-Z].*\.", shape.description)))
+        and (shape.form in {"duration", "time", "internal"}) == (each.name.endswith("_ms") or is_fact)
+        and (shape.of is not None) == (shape.form in {"list", "parts"})
+    )
 
 
-@pytest.mark.parametrize("model", MODELS)
-def test_json_names_are_camel_case_and_unique(model: type[Model]) -> None:
-    names = [json_name(each) for each in fields(model)]
-    assert len(set(names)) == len(names)
-    assert all(re.fullmatch(r"[a-z][A-Za-z]*", name) for name in names)
+def test_every_field_describes_itself() -> None:
+    assert [(model, each.name) for model in MODELS for each in fields(model) if not describes_itself(model, each)] == []
+
+
+def test_json_names_are_camel_case_and_unique() -> None:
+    names = Counter((model, json_name(each)) for model in MODELS for each in fields(model))
+    assert [name for name, count in names.items() if count > 1] == []
+    assert [(model, name) for model, name in names if not re.fullmatch(r"[a-z][A-Za-z]*", name)] == []
 
 
 def test_every_public_name_is_found_in_its_module() -> None:
