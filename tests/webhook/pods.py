@@ -8,7 +8,9 @@ from typing import Any, Final
 from konductor_core.pods.annotations import PREFIX
 from konductor_webhook.injection.containers import Defaults
 from konductor_webhook.injection.inject import Injection, inject
+from konductor_webhook.injection.placement import is_ours
 from tests.deploy.rendering import against_kubernetes
+from tests.webhook.commands import parsed
 
 DEFAULTS: Final = Defaults(image="example.org/slim:1")
 JOB: Final = {"batch.kubernetes.io/controller-uid": "job-uid", "batch.kubernetes.io/job-name": "load"}
@@ -38,10 +40,16 @@ def injected(annotations: dict[str, str] | None = None, /, **spec: Any) -> Pod:
 
 
 def admitted(sent: Pod, defaults: Defaults = DEFAULTS) -> Injection:
-    """Inject, and check what must hold of every pod: the API server would take it, and a second time is no change."""
+    """Inject, and check what must hold of every pod.
+
+    The API server would take the pod, the sidecar understands its commands, and a second time is no change.
+    """
     injection = inject(sent, defaults)
     assert problems(dict(injection.pod)) == []
     assert inject(injection.pod, defaults).pod == injection.pod
+    for added in injection.pod["spec"].get("initContainers", ()):
+        if is_ours(added) and added not in sent["spec"].get("initContainers", ()):
+            parsed(added)
     return injection
 
 
