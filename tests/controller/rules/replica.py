@@ -6,11 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 from konductor_core.controller import controller as wiring
+from konductor_core.controller.datastore import store
 from konductor_core.controller.objects import restore
 from konductor_core.controller.settings import ControllerSettings
-from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.flows.maintenance import installation
 from konductor_core.settings.config import Settings
+from konductor_core.storage.keys import ALL_NUDGES, namespace_of
+from konductor_core.values.identity import Kind
 from konductor_core.values.installation import Mark
 from tests.controller.rules.world import OURS, ref
 
@@ -24,15 +26,19 @@ async def idle(*_):
 
 
 class Replica:
-    """A controller that wins the election. Only the test tells it of changes in Redis."""
+    """A controller that wins the election. It hears of changes in Redis only when the test says so."""
 
     def __init__(self, world):
         self._world = world
         redis = Settings.load({"redis_url": "unix:///nonexistent/redis.sock", "namespace": world.store.system}, {})
         settings = ControllerSettings(redis=redis, instance="controller-0", host="127.0.0.1", port=0)
         self.controller = wiring.Controller(settings, None)
+        self.controller.watch.heard.update(Kind)  # else it would poll the objects, and need no message
+        self._published = world.redis.pubsub()
+        self._published.psubscribe(ALL_NUDGES)
 
     async def lead(self):
+        self._world.start(self.controller.ledger)
         self._world.start(self.controller.leader)
         await self._world.wait(SOON)
         return self
@@ -42,7 +48,20 @@ class Replica:
         await self.notice(name)
 
     async def notice(self, name):
-        self.controller.queue.add(ref(name))
+        """Deliver a message that an object has changed."""
+        self._world.store.messages.put_nowait(ref(name))
+        await self._world.wait(SOON)
+
+    async def hear(self):
+        """Deliver the messages that Redis has published since the last call."""
+        while message := self._published.get_message():
+            if message["type"] == "pmessage":
+                self._world.store.messages.put_nowait(store._parsed(message["data"], namespace_of(message["channel"])))
+        await self._world.wait(SOON)
+
+    async def reconnect(self):
+        """Report a gap in the messages, as the subscription does after a lost connection."""
+        self._world.store.messages.put_nowait(None)
         await self._world.wait(SOON)
 
 
@@ -53,8 +72,7 @@ def _without_sockets(world, monkeypatch):
     monkeypatch.setattr(wiring, "connect", lambda *_: world.api)
     monkeypatch.setattr(wiring, "FunctionLoader", lambda *_: None)
     monkeypatch.setattr(wiring, "Leader", lambda _store, _settings, work: SimpleNamespace(leads=True, run=work))
-    monkeypatch.setattr(wiring.Controller, "_follow_redis", idle)
-    for part in (Reflector, wiring.ConnectionSecrets, wiring.RedisTls, wiring.Quotas):
+    for part in (wiring.ConnectionSecrets, wiring.RedisTls, wiring.Quotas):
         monkeypatch.setattr(part, "run", idle)
     world.view.synced = True
     world.k.driver.run(installation.write_mark(Mark(OURS)))

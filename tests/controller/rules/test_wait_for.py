@@ -159,6 +159,45 @@ async def test_a_later_revision_inherits_after_a_restart_or_in_the_same_run(
         assert "this revision needs it again" in world.notices[-1].message
 
 
+@pytest.mark.parametrize("kind", [*WORKLOADS, "Job"])
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"wait_for": "job/seed"},
+        {"wait_for": "job/migrate, job/seed"},
+        {"wait_for": "job/migrate=Failed"},
+        {"wait_for": "job/migrate:2"},
+        {"wait_for": "warehouse/job/migrate"},
+        {"run": "v2"},
+    ],
+    ids=str,
+)
+async def test_pods_of_one_revision_share_a_record_only_if_they_wait_for_the_same(world, kind, other):
+    replica = await revision(world, kind, 1)
+    await migration(world, "Complete")
+    assert await starts(world, "first", replica)
+    await migration(world, None)
+    assert not await starts(world, "other", replica, **other)
+    assert await starts(world, "same", replica)
+
+
+async def test_a_job_that_a_revision_has_seen_running_is_not_remembered(world):
+    replica = await revision(world, "Deployment", 1)
+    await migration(world, "Running")
+    assert await starts(world, "first", replica, wait_for="job/migrate=Running")
+    await migration(world, None)
+    assert not await starts(world, "second", replica, wait_for="job/migrate=Running")
+
+
+async def test_a_restart_does_not_inherit_from_the_namesake_of_a_deleted_revision(world):
+    await migration(world, "Complete")
+    assert await starts(world, "old", await revision(world, "Deployment", 1))
+    await migration(world, None)
+    first = ObjectRef("ReplicaSet", "etl", "web-1")
+    world.api.put(first, merged(world.api.objects[first], {"metadata": {"uid": "another"}}))
+    assert not await starts(world, "new", await revision(world, "Deployment", 2, RESTARTED))
+
+
 async def test_readiness_is_never_remembered(world):
     replica, db = await revision(world, "Deployment", 1), ObjectRef("Deployment", "etl", "db")
     await migration(world, "Complete")

@@ -41,11 +41,10 @@ async def run(world, name="p", *patches, **more):
     world.change_pod(name, RUNNING)
 
 
-async def settle(world, replica, name=M):
+async def settle(replica, name=M):
     """Deliver the messages of Redis."""
     await replica.notice(name)
-    replica.controller.scheduling_gates.permits.look_at_all()
-    await world.wait(SOON)
+    await replica.hear()
 
 
 def events(world):
@@ -67,7 +66,7 @@ async def test_the_gate_goes_with_the_tokens_and_slots_of_confirmed_leases(world
     await add(world, acquire_semaphore="s=2")
     assert (is_gated(world), world.waiters(M)) == (True, ["p"])
     world.handle(M).force_release("rival")
-    await settle(world, replica)
+    await settle(replica)
     held = [world.handle(name).status().holders[0] for name in (S, M)]
     assert (is_gated(world), [(lease.pending, lease.expires_ms) for lease in held]) == (False, [(False, None)] * 2)
     annotations = world.pod("p")["metadata"]["annotations"]
@@ -115,7 +114,7 @@ async def test_a_start_leaves_its_window_while_the_pod_runs(world):
     await add(world, "b", lock=S)
     assert is_gated(world, "b")
     await world.wait(10)
-    await settle(world, replica, S)
+    await settle(replica, S)
     assert (is_gated(world, "b"), world.deleted()) == (False, [])
 
 
@@ -138,10 +137,10 @@ async def test_replace_compares_the_jobs_and_grants_after_the_holder_has_ended(w
     await run(world, "v2", of_job(2))
     await add(world, "v3", of_job(3))
     await add(world, "v1", of_job(1))
-    await settle(world, replica)
+    await settle(replica)
     assert (world.deleted(), world.holders(M), world.pod("v1")["status"]["phase"]) == (["uid-v2"], ["v2"], "Failed")
     world.change_pod("v2", EXITED)
-    await settle(world, replica)
+    await settle(replica)
     assert not is_gated(world, "v3")
 
 
@@ -233,8 +232,7 @@ async def test_a_lease_that_a_failover_has_lost_is_noticed(world, start, on_lost
     await start(world, on_lost=on_lost)
     meta = keys_of(ref(M)).meta
     world.redis.delete(f"{meta}:leases", f"{meta}:lease:p")
-    replica.controller.lease_audit.compare_bound()
-    await world.wait(SOON)
+    await replica.reconnect()
     assert (bool(world.deleted()), "LeaseLost" in events(world)) == (is_deleted, True)
 
 
@@ -267,13 +265,13 @@ async def test_a_recreated_resource_has_the_leases_however_late(world, spec, loc
     before = leases(world, lock)
     world.api.put(ref(S), None)
     world.view.resources.put(ref(S), None)
-    await settle(world, replica, S)
+    await settle(replica, S)
     flows = []
     world.store.before_flow = lambda flow: flows.append(flow.__name__)
     await world.wait(gap)
     assert flows.count("ask") < 5, "the waiter does not spin"
     await replica.apply(S, **spec)
-    await settle(world, replica, S)
+    await settle(replica, S)
     assert (leases(world, lock), is_gated(world, "c"), world.deleted()) == (before, True, [])
     await world.stop()
     await world.wait(86_400)

@@ -100,9 +100,13 @@ class Notices(list):
 
 
 class MemoryStore(Store):
-    """`flows` counts the flows that were run. `before_flow` is called with each."""
+    """`flows` counts the flows that were run. `before_flow` is called with each.
+
+    Its subscription gets the objects that the test puts into `messages`, where None stands for a gap.
+    """
 
     def __init__(self, k):
+        self.messages = asyncio.Queue()
         self.system = "konductor-system"
         self.is_down = False
         self._is_cluster = False
@@ -117,6 +121,10 @@ class MemoryStore(Store):
         if self.is_down:
             raise Unavailable("Redis is away")
         return self._k.driver.run(flow)
+
+    async def _subscription(self):
+        while True:
+            yield await self.messages.get()
 
 
 class MemoryApi(KubernetesClient):
@@ -136,14 +144,29 @@ class MemoryApi(KubernetesClient):
         self.has_watch = True
         self.delay = 0.0
         self.before_call = lambda _: None
+        self._watches = []
 
     def put(self, key, body, *, watched=True):
+        before = self.objects.get(key)
         if body is None:
             del self.objects[key]
         else:
             body = self.objects[key] = merged(body, {"metadata": {"resourceVersion": str(next(self._versions))}})
         if watched and key.kind == "Pod":
             self._view.pods.put(key, body and Pod.of(body))
+        for scope, changes in self._watches if watched else ():
+            if scope.kind == key.kind and scope.namespace in {"", key.namespace}:
+                changes.put_nowait(("MODIFIED", body) if body else ("DELETED", before))
+
+    async def watch(self, scope, _version):
+        self._granted_rule("watch", scope.kind)
+        watch = scope, asyncio.Queue()
+        self._watches.append(watch)
+        try:
+            while True:
+                yield await watch[1].get()
+        finally:
+            self._watches.remove(watch)
 
     async def _call(self, verb, kind, namespace="", name="", *, part="", body=None, query=None, within=None):  # noqa: ARG002
         self._granted_rule(verb, kind, part)
