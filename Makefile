@@ -63,7 +63,7 @@ demo: $(VENV)/.local ## run the ETL pipeline of examples/ on this machine
 	$(BIN)/koncli local run examples/etl-pipeline --then 'load-data --report --target=etl-data-pvc/warehouse.db'
 	@echo 'To watch it in the browser: $(BIN)/koncli local run examples/etl-pipeline --ui'
 
-test: $(VENV)/.test ## run the quick tier of the tests: every rule, and each program once; it needs no other program
+test: $(VENV)/.test ## run the quick tests: rules, flows, Lua functions, and each program once; it needs no other program
 	$(PYTEST) --tier quick $(PYTEST_ARGS)
 
 ##@ Before a commit
@@ -82,8 +82,8 @@ generate: $(VENV)/.all tools ## write the files that are made from the code
 verify: $(VENV)/.all tools ## fail if a generated file differs from what the code would write
 	$(BIN)/python -m tools.generate --check
 
-test-fast: $(VENV)/.all ## run the tests that start no servers, in less than half a minute
-	$(PYTEST) -m 'not server' tests/core tests/flows tests/webhook tests/docs $(PYTEST_ARGS)
+test-fast: $(VENV)/.all ## run the quick tests that start no server and no process
+	$(PYTEST) --tier quick -m 'not smoke' --ignore tests/scripts $(PYTEST_ARGS)
 
 test-extended: $(VENV)/.all ## run the other tier; what a program is missing for is skipped, unless CI=true
 	$(PYTEST) --tier extended $(PYTEST_ARGS)
@@ -109,9 +109,9 @@ test-oldest: $(VENV)/.all ## run the tests of connections with the oldest redis-
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest redis==$(OLDEST_REDIS)
 	PYTHONPATH=$(abspath $(VENV))/oldest $(PYTEST) -m connections $(PYTEST_ARGS)
 
-test-hiredis: $(VENV)/.all ## run the quick tests of connections with hiredis, which redis-py uses if it is installed
+test-hiredis: $(VENV)/.all ## run the tests of connections with hiredis, which redis-py uses if it is installed
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/hiredis hiredis
-	PYTHONPATH=$(abspath $(VENV))/hiredis $(PYTEST) --tier quick -m connections $(PYTEST_ARGS)
+	PYTHONPATH=$(abspath $(VENV))/hiredis $(PYTEST) -m connections $(PYTEST_ARGS)
 
 test-airflow-oldest: $(VENV)/.all tool-airflow-oldest ## run the tests of the Airflow provider with the oldest Airflow that it allows
 	KONDUCTOR_TEST_AIRFLOW=airflow-oldest $(BIN)/python -m pytest tests/recipes/airflow/test_provider.py $(PYTEST_ARGS)

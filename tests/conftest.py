@@ -53,8 +53,7 @@ if os.environ.get("HYPOTHESIS_PROFILE") != "deep":
     engine.MAX_SHRINKING_SECONDS = 20
 
 
-collect_ignore = ["e2e", "faults", "images", "recipes"]
-"""Suites that run only when they are named, as their own targets of the Makefile do."""
+collect_ignore = [*tiers.OTHER_SUITES]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -73,6 +72,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 @pytest.fixture(scope="session", autouse=True)
 def _bare_machine(pytestconfig: pytest.Config) -> None:
     needs.is_quick_tier = pytestconfig.getoption("tier") == "quick"
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        tiers.forbid_starts(item, patch)
+        return (yield)
 
 
 @pytest.fixture(autouse=True)
@@ -123,8 +129,8 @@ def pytest_report_header() -> list[str]:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark what starts servers, for `make test-fast`."""
-    if not {"shared_servers", "fresh_server"}.isdisjoint(getattr(item, "fixturenames", ())):
+    """Mark the tests whose fixtures start a server or a process."""
+    if not {"shared_servers", "fresh_server", "local", "namespaces"}.isdisjoint(getattr(item, "fixturenames", ())):
         item.add_marker("server")
 
 
@@ -142,11 +148,11 @@ def pytest_collection() -> Iterator[None]:
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int | None:
-    """Answer `-n auto`: several workers for each core, as most tests wait more than they work.
+    """Answer `-n auto`: one worker for each core in the quick tier, and more where most tests wait.
 
     Single files and tests run without workers, which would have to start first.
     """
-    per_core = 3 if config.getoption("tier") == "quick" else 2  # browsers and races bring processes of their own
+    per_core = 1 if config.getoption("tier") == "quick" else 2
     if config.getoption("jitter") is not None:
         per_core = 4
     return 0 if all(".py" in each for each in config.args) else per_core * (os.cpu_count() or 1)

@@ -103,6 +103,7 @@ def test_fewer_replicas_than_required_fail(fresh_server: FreshServer, tmp_path: 
     assert "KONDUCTOR_MIN_REPLICAS" in checks["replicas"]["remedy"]
 
 
+@pytest.mark.server
 def test_a_redis_that_is_not_there_ends_the_examination(tmp_path: Path) -> None:
     result, checks = examined("redis://127.0.0.1:1/0", tmp_path, **QUICK)
     assert result.code == 5

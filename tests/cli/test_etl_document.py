@@ -100,6 +100,7 @@ def test_the_dashboard_reads_phase_arrived_and_available_with_jq(pipeline_on_bot
         """)
 
 
+@pytest.mark.smoke
 def test_five_extracts_open_the_barrier_for_those_that_wait(pipeline_on_both: Cli) -> None:
     waiter = pipeline_on_both.start("barrier", "wait", "extract-complete", "--timeout=2h", KONDUCTOR_HOLDER="transform")
     waiter.said("0/5 arrived")

@@ -34,27 +34,32 @@ def imported(statement: str) -> set[str]:
 @pytest.mark.parametrize(
     "module", ["errors", "values.identity", "settings.config", "settings.redis_url", "models", "models.manifests"]
 )
+@pytest.mark.server
 def test_the_ground_floor_imports_neither_redis_nor_anything_heavy(module: str) -> None:
     found = imported(f"import konductor_core.{module}")
     assert found & {*HEAVY, "uuid", "asyncio"} == ({"yaml"} if module == "models.manifests" else set())
 
 
+@pytest.mark.server
 def test_loading_settings_without_a_config_file_reads_no_toml_parser() -> None:
     found = imported("from konductor_core.settings.config import Settings\nSettings.load({}, {'HOSTNAME': 'x'})")
     assert not found & set(HEAVY)
 
 
+@pytest.mark.server
 def test_a_client_imports_nothing_heavy_but_redis_py() -> None:
     found = imported("from konductor_core import Konductor\nKonductor('redis://127.0.0.1:1').barrier('b')")
     assert "redis" in found
     assert not (found - imported("import redis")) & {*HEAVY, "click"}
 
 
+@pytest.mark.server
 def test_the_models_of_one_kind_do_not_import_those_of_another() -> None:
     found = imported("from konductor_core.models import SemaphoreSpec")
     assert "konductor_core.models.barrier" not in found
 
 
+@pytest.mark.server
 def test_every_public_name_can_be_imported() -> None:
     imported("from konductor_core import *\nassert {*__import__('konductor_core').__all__} <= {*globals()}")
 

@@ -12,6 +12,7 @@ from tests.support.servers import PATIENCE
 
 
 @pytest.mark.parametrize("turns", range(5))
+@pytest.mark.server
 async def test_a_connection_that_comes_while_the_server_closes_is_closed(turns):
     async with AbruptServer(None) as server:
         client = socket.create_connection((server.host, server.port), PATIENCE)

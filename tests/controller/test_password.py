@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 import kmock
+import pytest
 from kubernetes.aio.client import Configuration
 
 from konductor_core.controller.password import KEY, ensure
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
 
     from konductor_core.kube_client import KubernetesClient
 
+pytestmark = pytest.mark.server
+
 
 @asynccontextmanager
 async def _cluster() -> AsyncIterator[tuple[KubernetesClient, Api]]:
@@ -30,6 +33,7 @@ async def _cluster() -> AsyncIterator[tuple[KubernetesClient, Api]]:
             yield client, api
 
 
+@pytest.mark.smoke
 async def test_the_secret_is_created_with_a_long_random_password() -> None:
     async with _cluster() as (client, _):
         passwords = set()

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from tests.conftest import FreshServer
     from tests.support.servers import Server
 
+pytestmark = pytest.mark.server
+
 
 def run(*arguments: str, **env: str) -> subprocess.CompletedProcess[str]:
     clean = {name: value for name, value in os.environ.items() if not name.startswith("KONDUCTOR_")}
@@ -68,6 +70,7 @@ def test_help_names_every_option_with_its_variable() -> None:
         assert variable in text
 
 
+@pytest.mark.smoke
 async def test_it_serves_http_and_stops_by_itself_on_term(any_server: Server, tmp_path: Path) -> None:
     program = waiting_an_hour("main", "STOP_TIMEOUT")
     async with Stage(any_server.url) as stage, process(stage, tmp_path, program=program) as controller:

@@ -15,9 +15,11 @@ if TYPE_CHECKING:
 
     from tests.support.servers import Kind
 
-pytestmark = pytest.mark.connections
+pytestmark = [pytest.mark.connections, pytest.mark.server]
 
 
+@pytest.mark.smoke
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("kind", SERVERS)
 @pytest.mark.parametrize("name", DEPLOYMENTS)
 def test_every_verb_works(name: str, kind: Kind, made: Callable[..., Any]) -> None:

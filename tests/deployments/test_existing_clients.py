@@ -32,6 +32,7 @@ pytestmark = pytest.mark.connections
     ids=str,
 )
 @pytest.mark.extended(after=1)
+@pytest.mark.server
 def test_every_verb_works_with_the_login_and_database_of_a_client(made, options):
     server = made(TcpServer, "valkey")
     options = {"port": server.port, "password": PASSWORD, "db": 3, **options}
@@ -48,6 +49,7 @@ def test_the_tls_files_of_a_client_are_used(made):
     tour_async(redis.asyncio.Redis.from_url(url))
 
 
+@pytest.mark.server
 def test_a_tenant_sends_no_command_that_it_may_not(made):
     server = made(TenantServer, "valkey")
     for given in (server.url, redis.Redis.from_url(server.url)):
@@ -58,6 +60,7 @@ def test_a_tenant_sends_no_command_that_it_may_not(made):
         assert client.execute_command("ACL", "LOG") == []
 
 
+@pytest.mark.server
 def test_the_credential_provider_of_a_client_is_asked(made):
     server = made(TcpServer, "valkey")
     options = {"port": server.port, "credential_provider": redis.UsernamePasswordCredentialProvider(password=PASSWORD)}
@@ -65,6 +68,7 @@ def test_the_credential_provider_of_a_client_is_asked(made):
     tour_async(redis.asyncio.Redis(**options))
 
 
+@pytest.mark.server
 def test_the_client_of_a_sentinel_is_followed_through_a_failover(made):
     servers = made(SentinelSet, "valkey")
     hosts = [("127.0.0.1", servers.sentinel.port)]
@@ -86,6 +90,7 @@ def test_the_client_of_a_sentinel_is_followed_through_a_failover(made):
         assert k.mutex("after").lock(timeout=0).token
 
 
+@pytest.mark.server
 def test_the_client_of_a_cluster_reaches_every_node(cluster):
     async def in_asyncio():
         await use_async(redis.asyncio.RedisCluster("127.0.0.1", cluster.nodes[0].port))
@@ -154,6 +159,7 @@ def test_what_is_no_client_of_this_class_is_refused_with_the_remedy(library, giv
     assert remedy in caught.value.hint
 
 
+@pytest.mark.server
 def test_an_unreachable_node_of_a_cluster_is_named_by_its_own_address(made, monkeypatch):
     monkeypatch.setenv("KONDUCTOR_RETRIES", "0")
     cluster = made(ClusterSet, "valkey")
@@ -185,6 +191,7 @@ class CountingConnection(Counting, redis.sentinel.SentinelManagedConnection):
     pass
 
 
+@pytest.mark.server
 def test_the_client_of_a_sentinel_is_only_a_description(made):
     servers = made(SentinelSet, "valkey")
     with Proxy(servers.sentinel) as silent:
@@ -199,6 +206,7 @@ def test_the_client_of_a_sentinel_is_only_a_description(made):
     assert [asyncio.run(shared.objects()) for _ in range(2)] == [[], []]
 
 
+@pytest.mark.server
 def test_each_address_that_a_cluster_announces_is_remapped_once(cluster):
     ports = [node.port for node in cluster.nodes]
     remapped = []
@@ -226,6 +234,7 @@ def test_the_connections_of_a_client_share_one_tls_context(made):
         pool.release(second)
 
 
+@pytest.mark.server
 def test_the_clients_of_valkey_py_work(made):
     server, servers, cluster = made(TcpServer, "valkey"), made(SentinelSet, "valkey"), made(ClusterSet, "valkey")
     tour(valkey.Valkey(port=server.port, password=PASSWORD))

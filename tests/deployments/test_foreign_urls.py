@@ -10,7 +10,7 @@ from tests.support.sentinels import SERVICE, SentinelSet
 from tests.support.servers import free_port
 from tests.support.topologies import ESCAPED, TcpServer, TlsServer
 
-pytestmark = pytest.mark.connections
+pytestmark = [pytest.mark.connections, pytest.mark.server]
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from tests.support.certificates import Pair
 
 
+@pytest.mark.server
 async def test_a_pod_with_more_containers_than_a_node_runs_is_refused_before_any_work() -> None:
     forged = pod({"konductor.io/wait-barrier": "b"})
     forged["spec"]["containers"] = [{"name": f"c{i}"} for i in range(MAX_CONTAINERS + 1)]
@@ -53,6 +54,7 @@ async def test_reviews_wait_unread_until_their_size_fits_in_the_order_of_their_a
         pass
 
 
+@pytest.mark.server
 async def test_only_clients_with_a_certificate_of_the_given_authority_connect(tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     ours, other = Authority(tmp_path), Authority(tmp_path / "other")

@@ -41,6 +41,7 @@ def test_the_example_has_the_documents_ten_jobs() -> None:
     ]
 
 
+@pytest.mark.smoke
 def test_the_example_runs_in_order_and_fills_the_warehouse(local: Local, mounts: tuple[str, ...]) -> None:
     report = "load-data --report --target=etl-data-pvc/warehouse.db"
     done = run(local, str(EXAMPLE), "--then", report, "--keep", *mounts)
@@ -135,6 +136,7 @@ def test_each_program_explains_itself(program: str) -> None:
     ],
 )
 @pytest.mark.extended(after=1)
+@pytest.mark.server
 def test_the_programs_say_what_is_wrong_in_one_line(tmp_path: Path, command: list[str], words: str) -> None:
     (tmp_path / "bad").write_text('{"a": 1}\n{"a": \n', encoding="utf-8")
     (tmp_path / "good").write_text('{"a": 1}\n', encoding="utf-8")
@@ -146,6 +148,7 @@ def test_the_programs_say_what_is_wrong_in_one_line(tmp_path: Path, command: lis
     assert words in done.stderr
 
 
+@pytest.mark.server
 def test_a_load_can_be_repeated(tmp_path: Path) -> None:
     (tmp_path / "rows.json").write_text('{"id": 1, "x": "a"}\n{"id": 2, "x": null}\n', encoding="utf-8")
     command = [str(BIN / "load-data"), "--source=rows.json", "--target=w", "--table=t", "--seconds=0"]

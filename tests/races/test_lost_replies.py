@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from tests.support.history import Event
     from tests.support.servers import Server
 
+pytestmark = pytest.mark.server
+
 
 class Line:
     """A library behind a proxy that loses replies, and one that talks to the server directly."""

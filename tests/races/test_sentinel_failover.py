@@ -16,6 +16,8 @@ from konductor_core.values.durations import HOUR
 from tests.support.sentinels import SERVICE, SentinelSet
 from tests.support.servers import PATIENCE, until
 
+pytestmark = pytest.mark.server
+
 
 @pytest.fixture
 def sentinels(tmp_path):

@@ -178,6 +178,7 @@ def test_leases_are_kept_while_a_replica_of_a_cluster_replaces_its_silent_master
 
 
 @pytest.mark.parametrize("threads", [True, False], ids=["threads", "asyncio"])
+@pytest.mark.server
 def test_the_subscriber_does_not_send_calls_to_another_sentinel_while_it_asks(tmp_path, monkeypatch, threads):
     """That one may be silent, and cost a renewal more time than its lease has left."""
     firsts, masters = [], SentinelList._master_in

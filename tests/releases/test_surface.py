@@ -76,6 +76,7 @@ def test_the_modules_of_the_webhook_have_their_former_paths(module, name):
 
 
 @pytest.mark.parametrize("module", ["konductor_core.identity", "konductor_core.values.identity"])
+@pytest.mark.server
 def test_a_module_that_was_split_still_has_its_names(module):
     program = f"from {module} import Owner, check_name, workload_of\nprint(check_name(workload_of('load-x7k2p')))"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
@@ -83,6 +84,7 @@ def test_a_module_that_was_split_still_has_its_names(module):
     assert "<string>:1: DeprecationWarning: konductor_core.values.identity.Owner is deprecated" in done.stderr
 
 
+@pytest.mark.server
 def test_a_program_with_former_imports_runs_and_is_told_its_lines():
     program = """\
 from konductor_core import acl

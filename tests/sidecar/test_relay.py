@@ -44,6 +44,7 @@ def test_the_acquire_container_imports_neither_redis_nor_click(pod):
     assert (done.stdout, holders(pod)) == ("[]\n", ["load-1"])
 
 
+@pytest.mark.smoke
 def test_each_container_has_its_own_log(pod):
     pod.k.barrier("b").define(1)
     other = pod.k.semaphore("load").acquire(holder="other", ttl="1h")

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from tests.support.servers import Server
 
 
+@pytest.mark.server
 def test_a_backend_is_empty_and_runs_lua(backend: redis.Redis) -> None:
     assert backend.dbsize() == 0
     assert backend.eval("return redis.call('SET', KEYS[1], ARGV[1])", 1, "left-over", "x") == b"OK"

@@ -11,6 +11,8 @@ import pytest
 from tests.deploy.rendering import ROOT
 from tests.support import needs
 
+pytestmark = pytest.mark.server
+
 RECORDS = '#!/bin/sh\necho "${0##*/}" "$@" >> "$CALLS"\n'
 PROBE = """\
 import os, pathlib

@@ -69,6 +69,7 @@ def resolved(text: str, known: Mapping[str, str]) -> str:
     return re.sub(r"\$\{\{ (\S+) \}\}", lambda expression: known[expression[1]], text)
 
 
+@pytest.mark.server
 def test_a_release_signs_what_it_pushed_and_its_chart_names_the_images_by_digest(tmp_path: Path) -> None:
     tools, calls, output = tmp_path / "tools", tmp_path / "calls", tmp_path / "output"
     tools.mkdir()

@@ -42,6 +42,7 @@ def answer(address: str, **headers: str) -> tuple[int, str]:
             return refused.code, refused.read().decode()
 
 
+@pytest.mark.smoke
 def test_a_request_without_the_secret_learns_nothing(cli: Cli) -> None:
     cli.k.mutex("orders").define()
     served = serve(cli)

@@ -96,6 +96,7 @@ def test_init_containers_outside_a_mutex_or_after_a_gang_get_a_warning(annotatio
 
 
 @pytest.mark.parametrize("on_conflict, is_doubtful", [("Queue", False), ("Replace", True), ("KeepNewest", True)])
+@pytest.mark.server
 async def test_kubectl_warns_only_if_the_migrating_replicas_would_supersede_each_other(on_conflict, is_doubtful):
     template = pod({**LOCK, "acquire-for": "migrate"}, initContainers=INIT, restartPolicy="Always")
     web = {"kind": "Deployment", "metadata": {"name": "web"}, "spec": {"replicas": 5, "template": template}}

@@ -15,6 +15,8 @@ from konductor_webhook.kube.lookups import Gates
 from tests.webhook.api import Api, cluster_of
 from tests.webhook.serving import review, serving
 
+pytestmark = pytest.mark.server
+
 GATES: Final = kmock.resource(GROUP, VERSION, "gates")
 
 

@@ -102,6 +102,7 @@ def test_a_pod_that_never_ends_may_ask_again_after_a_skip(policy):
 
 
 @pytest.mark.parametrize("path,kind", [("/validate", ("batch", "Job")), ("/mutate", ("", "Pod"))])
+@pytest.mark.server
 async def test_a_barrier_without_a_timeout_is_refused(path, kind):
     sent = pod({**MUTEX, "hold-until": "barrier/b"})
     sent = {"metadata": {"name": "load"}, "spec": {"template": sent}} if kind[1] == "Job" else sent
@@ -110,6 +111,7 @@ async def test_a_barrier_without_a_timeout_is_refused(path, kind):
     assert "barrier/b has no timeout, so that a hold might last for ever" in response["status"]["message"]
 
 
+@pytest.mark.server
 async def test_a_job_is_told_the_rule_that_spares_it_the_retries_of_a_loser():
     api = api_with(mutex_m={"onConflict": "KeepNewest"})
     (warning,) = await warnings(api, {**MUTEX, "hold-until": "job"})

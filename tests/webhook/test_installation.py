@@ -34,12 +34,14 @@ def cluster(*answers):
 
 
 @pytest.mark.parametrize("annotations", [{}, {"acquire-mutex": "m"}])
+@pytest.mark.server
 async def test_all_containers_get_the_id_which_is_read_until_it_is_known(annotations):
     async with serving() as served:
         served.server.namespaces = cluster(ApiUnavailable("away"), "blue")
         assert [marks(await admitted(served, pod(annotations))) for _ in range(3)] == [{""}, {"blue"}, {"blue"}]
 
 
+@pytest.mark.server
 async def test_a_pod_from_the_backup_of_another_cluster_gets_the_id_of_this_one():
     async with serving() as blue, serving() as green:
         blue.server.namespaces, green.server.namespaces = cluster("blue"), cluster("green")

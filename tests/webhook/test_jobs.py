@@ -17,6 +17,8 @@ from tests.webhook.pods import INDEX, JOB, pod
 if TYPE_CHECKING:
     from datetime import datetime
 
+pytestmark = pytest.mark.server
+
 SCHEDULED: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 
 

@@ -114,6 +114,7 @@ def test_a_pod_that_asks_for_a_proxy_is_warned_before_it_has_one() -> None:
         ({"istio-injection": "disabled"}, {}, {}, None),
     ],
 )
+@pytest.mark.server
 async def test_a_template_is_warned_of_the_mesh_that_its_namespace_is_in(
     labels: dict[str, str], annotations: dict[str, str], own: dict[str, str], annotation: str | None
 ) -> None:
@@ -126,6 +127,7 @@ async def test_a_template_is_warned_of_the_mesh_that_its_namespace_is_in(
     assert [annotation in each for each in response.get("warnings", [])] == ([True] if annotation else [])
 
 
+@pytest.mark.server
 async def test_without_the_api_a_template_is_checked_without_its_namespace() -> None:
     async with cluster_of(Api()) as cluster, serving() as served:
         served.server.namespaces = cluster.namespace

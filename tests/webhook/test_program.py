@@ -111,6 +111,7 @@ async def test_it_knows_the_ports_that_a_mesh_has_to_exclude_and_the_name_that_a
     assert "may not know sentinel.redis.svc" in name
 
 
+@pytest.mark.smoke
 async def test_it_serves_until_sigterm_and_then_a_little_longer(
     running: tuple[subprocess.Popen[bytes], int, int, Authority],
 ) -> None:

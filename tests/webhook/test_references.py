@@ -13,6 +13,7 @@ from tests.webhook.pods import container, named, pod
 from tests.webhook.serving import applied, review
 
 
+@pytest.mark.server
 async def test_a_template_is_warned_of_objects_that_do_not_exist() -> None:
     asked = {"wait-barrier": "extract-compleet", "acquire-semaphore": "gpu=2", "arrive-barrier": "loaded"}
     assert await warnings(api_with(semaphore_gpu={"permits": 4}, barrier_loaded={"expected": 1}), asked) == [
@@ -20,12 +21,14 @@ async def test_a_template_is_warned_of_objects_that_do_not_exist() -> None:
     ]
 
 
+@pytest.mark.server
 async def test_a_template_is_warned_of_too_few_permits() -> None:
     assert await warnings(api_with(semaphore_gpu={"permits": 4}), {"acquire-semaphore": "gpu=5"}) == [
         "konductor: asks for 5 permits of semaphore/gpu, which has 4: the pod would fail"
     ]
 
 
+@pytest.mark.server
 async def test_a_template_is_warned_of_a_missing_key_and_of_one_too_many() -> None:
     api = api_with(barrier_night={"expected": 1, "keyed": True}, mutex_table={"keyed": True}, barrier_b={"expected": 1})
     run = {"run": "$(scheduled:%Y-%m-%d)"}
@@ -37,11 +40,13 @@ async def test_a_template_is_warned_of_a_missing_key_and_of_one_too_many() -> No
     assert await warnings(api, run | {"wait-barrier": "night, b", "acquire-mutex": "table/x"}) == []
 
 
+@pytest.mark.server
 async def test_a_correct_job_is_applied_without_a_warning() -> None:
     api = api_with(semaphore_gpu={"permits": 4}, barrier_b={"expected": 1})
     assert await warnings(api, {"wait-barrier": "b", "acquire-semaphore": "gpu=4"}) == []
 
 
+@pytest.mark.server
 async def test_an_update_that_leaves_the_pods_alone_is_not_warned_again() -> None:
     async with webhook(api_with()) as served:
         job = {"metadata": {"name": "load"}, "spec": {"template": pod({"wait-barrier": "b"})}}
@@ -49,6 +54,7 @@ async def test_an_update_that_leaves_the_pods_alone_is_not_warned_again() -> Non
     assert "warnings" not in response
 
 
+@pytest.mark.server
 async def test_a_pod_gets_containers_that_the_limit_range_of_its_namespace_takes() -> None:
     limits = {"type": "Container", "min": {"memory": "64Mi"}, "max": {"cpu": "400m"}}
     limits["maxLimitRequestRatio"] = {"cpu": "4"}
@@ -96,6 +102,7 @@ async def test_resources_that_the_pod_names_stay() -> None:
         ),
     ],
 )
+@pytest.mark.server
 async def test_a_template_is_warned_of_limits_that_only_the_added_containers_exceed(
     objects: dict[str, Any], warning: str
 ) -> None:
@@ -105,6 +112,7 @@ async def test_a_template_is_warned_of_limits_that_only_the_added_containers_exc
     assert await warnings(api, {"acquire-mutex": "m"}, containers=[app]) == [warning]
 
 
+@pytest.mark.server
 async def test_without_the_api_nothing_is_fitted_or_warned_of() -> None:
     async with webhook(api_with()) as served:
         assert served.server.limits is not None
@@ -123,6 +131,7 @@ async def test_without_the_api_nothing_is_fitted_or_warned_of() -> None:
         ("absent", ["konductor-keeper", "konductor-acquire"]),
     ],
 )
+@pytest.mark.server
 async def test_a_pod_that_only_counts_as_a_start_gets_no_keeper(acquired: str, added: list[str]) -> None:
     api = api_with(semaphore_api={"permits": 5, "window": "1s"}, semaphore_disk={"permits": 5})
     async with webhook(api) as served:
@@ -142,6 +151,7 @@ async def test_a_pod_that_only_counts_as_a_start_gets_no_keeper(acquired: str, a
         ({"permits": 2}, {"strategy": {"rollingUpdate": {"maxUnavailable": 1}}}, False),
     ],
 )
+@pytest.mark.server
 async def test_a_deployment_is_warned_if_its_old_pods_hold_all_permits_of_a_semaphore(spec, more, is_warned):
     template = pod({"acquire-semaphore": "gpu"}, restartPolicy="Always")
     deployment = {"metadata": {"name": "api"}, "spec": {"replicas": 2, "template": template, **more}}
@@ -155,6 +165,7 @@ async def test_a_deployment_is_warned_if_its_old_pods_hold_all_permits_of_a_sema
 
 
 @pytest.mark.parametrize("given, expected", [(None, "konductor-run"), ("cache", "cache,konductor-run")])
+@pytest.mark.server
 async def test_the_added_volume_does_not_keep_the_autoscaler_from_moving_a_pod(given, expected):
     name = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
     sent = pod({"acquire-mutex": "m"})
@@ -165,6 +176,7 @@ async def test_the_added_volume_does_not_keep_the_autoscaler_from_moving_a_pod(g
     assert found["metadata"]["annotations"][name] == expected
 
 
+@pytest.mark.server
 async def test_a_new_job_and_a_cron_job_are_warned_of_a_barrier_that_is_still_open() -> None:
     api, opened = api_with(), {"phase": "Open", "arrived": 1, "openedAt": "2026-01-01T00:00:00Z"}
     barriers = _resource("barrier")

@@ -72,18 +72,21 @@ def test_a_malformed_namespace_is_refused(annotations, reason):
 
 
 @pytest.mark.parametrize("guests", ["etl", "team-a, etl", "team-a\netl\n", " etl ,"])
+@pytest.mark.server
 async def test_an_invited_namespace_is_admitted_without_warnings(guests):
     for response in await answers(cluster(guests), ASKS):
         assert response["allowed"]
         assert not response.get("warnings")
 
 
+@pytest.mark.server
 async def test_a_pod_may_name_its_own_namespace():
     for response in await answers(api_with(semaphore_db={"permits": 1}), {**ASKS, "acquire-namespace": "etl"}):
         assert response["allowed"]
 
 
 @pytest.mark.parametrize("guests, value", [(None, "etl"), ("etl-2, team-a", "etl,etl-2,team-a"), ("*", "etl")])
+@pytest.mark.server
 async def test_a_namespace_without_an_invitation_is_refused_with_the_command(guests, value):
     for response in await answers(cluster(guests), ASKS):
         assert not response["allowed"]
@@ -93,11 +96,13 @@ async def test_a_namespace_without_an_invitation_is_refused_with_the_command(gue
         )
 
 
+@pytest.mark.server
 async def test_a_namespace_that_does_not_exist_is_refused():
     for response in await answers(cluster("etl"), {**ASKS, "acquire-namespace": "wharehouse"}):
         assert "namespace wharehouse does not exist: correct the name" in response["status"]["message"]
 
 
+@pytest.mark.server
 async def test_a_request_across_two_namespaces_is_refused_with_the_reason():
     for response in await answers(cluster("etl", mutex_table={}), {**ASKS, "acquire-mutex": "table"}):
         assert (
@@ -106,6 +111,7 @@ async def test_a_request_across_two_namespaces_is_refused_with_the_reason():
         )
 
 
+@pytest.mark.server
 async def test_a_withdrawal_counts_at_once_and_a_job_can_still_be_suspended():
     api = cluster("etl")
     async with webhook(api) as served:
@@ -118,6 +124,7 @@ async def test_a_withdrawal_counts_at_once_and_a_job_can_still_be_suspended():
     assert response["warnings"][0].startswith("konductor: its new pods are refused")
 
 
+@pytest.mark.server
 async def test_a_template_is_warned_of_what_the_shared_namespace_has():
     api = cluster("etl", {"permits": 4, "maxPerNamespace": 2})
     _, response = await answers(api, {**ASKS, "acquire-semaphore": "db=3, gpu"})
@@ -128,6 +135,7 @@ async def test_a_template_is_warned_of_what_the_shared_namespace_has():
 
 
 @pytest.mark.parametrize("has_window", [True, False])
+@pytest.mark.server
 async def test_the_semaphore_of_the_shared_namespace_decides_about_the_keeper(has_window):
     plain, window = {"permits": 4}, {"permits": 4, "window": "1m"}
     api = cluster("etl", window if has_window else plain, semaphore_db=plain if has_window else window)

@@ -66,6 +66,7 @@ def test_a_service_that_is_written_as_an_address_is_warned_of():
     "labels, more, is_connected",
     [({}, {"wait-timeout": "1h"}, False), ({ENABLED_LABEL: "true"}, {}, True), ({}, {"connect": "*"}, True)],
 )
+@pytest.mark.server
 async def test_the_wait_alone_gives_no_connection_to_redis(labels, more, is_connected):
     async def namespace(_name):
         return {"metadata": {"uid": "1", "labels": labels}}

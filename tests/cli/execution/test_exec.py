@@ -31,6 +31,7 @@ def s(cli: Cli) -> Cli:
     return cli
 
 
+@pytest.mark.smoke
 def test_the_command_runs_under_a_lease_and_finds_it_in_its_environment(s: Cli) -> None:
     done = s.ok(
         *HOLD, "--ttl", "20s", "--", sys.executable, "-c", "import os, json; print(json.dumps(dict(os.environ)))"
@@ -72,6 +73,7 @@ def test_the_command_gets_the_callers_variables_and_only_konductors_besides(s: C
     given |= locale | {b"LATIN": b"M\xfcller", b"odd.name-\xc3\xbc": b"a=b\nc", b"EMPTY": b""}
     done = subprocess.run([KONCLI, *verb, "--", "env", "-0"], env=given, cwd=s.cwd, capture_output=True, check=True)
     got = dict(entry.split(b"=", 1) for entry in done.stdout.split(b"\0")[:-1])
+    got.pop(b"COVERAGE_PROCESS_START", None)  # make coverage sets it in every Python process
     assert {name for name, _ in got.items() ^ given.items() if not name.startswith(b"KONDUCTOR_")} == set()
 
 

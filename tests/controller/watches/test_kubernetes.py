@@ -36,6 +36,7 @@ async def client_of(answer: Callable[[web.BaseRequest], tuple[int, dict[str, Any
             yield client
 
 
+@pytest.mark.server
 async def test_a_call_without_a_rule_is_refused_before_it_is_sent() -> None:
     def answer(_: web.BaseRequest) -> tuple[int, dict[str, Any]]:
         raise AssertionError
@@ -59,6 +60,7 @@ async def test_a_deletion_spares_a_later_object_of_the_same_name(any_server):
 
 
 @pytest.mark.parametrize("name", ["../secrets/s", "victim/eviction", "..", ".", "x%2Fy"])
+@pytest.mark.server
 async def test_a_name_cannot_lead_to_another_path(name: str) -> None:
     def answer(_: web.BaseRequest) -> tuple[int, dict[str, Any]]:
         raise AssertionError
@@ -68,6 +70,7 @@ async def test_a_name_cannot_lead_to_another_path(name: str) -> None:
         assert await client.get(ObjectRef("Pod", name, "x")) is None
 
 
+@pytest.mark.server
 async def test_a_list_that_expires_between_two_pages_is_read_again() -> None:
     def page(name: str, token: str = "") -> tuple[int, dict[str, Any]]:
         return 200, {"metadata": {"continue": token}, "items": [{"name": name}]}
@@ -78,6 +81,7 @@ async def test_a_list_that_expires_between_two_pages_is_read_again() -> None:
 
 
 @pytest.mark.parametrize("direct", ["127.0.0.1", "example.com, 127.0.0.0/8", "::1/128,127.0.0.1/31"])
+@pytest.mark.server
 async def test_the_proxy_of_the_environment_is_used_except_for_the_hosts_of_no_proxy(
     monkeypatch: pytest.MonkeyPatch, direct: str
 ) -> None:
@@ -98,6 +102,7 @@ async def test_the_proxy_of_the_environment_is_used_except_for_the_hosts_of_no_p
 
 
 @pytest.mark.parametrize("status", [429, 503])
+@pytest.mark.server
 async def test_the_next_attempt_comes_after_retry_after(status):
     moments = []
 
@@ -112,12 +117,14 @@ async def test_the_next_attempt_comes_after_retry_after(status):
 
 @pytest.mark.parametrize("text", ["<html>Please log in</html>", "[]", "{}", ""])
 @pytest.mark.extended(after=1)
+@pytest.mark.server
 async def test_a_reply_that_is_no_list_is_not_taken_for_an_empty_one(text):
     async with client_of(lambda _: web.Response(text=text)) as client:
         with pytest.raises(ApiUnavailable):
             await client.list("Pod", dict)
 
 
+@pytest.mark.server
 async def test_watches_leave_the_connections_of_calls_free():
     ended = asyncio.Event()
 

@@ -76,6 +76,7 @@ async def followed(script: Script) -> AsyncIterator[Table[str, Namespace]]:
                 await asyncio.gather(task, return_exceptions=True)
 
 
+@pytest.mark.server
 async def test_changes_after_the_list_arrive_in_the_table() -> None:
     script = Script([(5, "ab")], [[("ADDED", body("c", 6)), ("DELETED", body("a", 7)), ("MODIFIED", body("b", 8))]])
     async with followed(script) as table:
@@ -85,6 +86,7 @@ async def test_changes_after_the_list_arrive_in_the_table() -> None:
         await eventually(lambda: script.asked == ["list", "watch from 5"], "it continues")
 
 
+@pytest.mark.server
 async def test_a_watch_that_the_server_ends_or_that_breaks_continues_where_it_was() -> None:
     bookmark = {"metadata": {"resourceVersion": "90"}}
     first = [("ADDED", body("b", 6)), ("BOOKMARK", bookmark), "end"]
@@ -97,6 +99,7 @@ async def test_a_watch_that_the_server_ends_or_that_breaks_continues_where_it_wa
 
 
 @pytest.mark.parametrize("forgotten", [410, ("ERROR", {"kind": "Status", "code": 410, "message": "too old"})])
+@pytest.mark.server
 async def test_a_version_that_the_server_has_forgotten_leads_to_a_list_that_shows_what_was_deleted(
     forgotten: Any,
 ) -> None:
@@ -106,6 +109,7 @@ async def test_a_version_that_the_server_has_forgotten_leads_to_a_list_that_show
         await eventually(lambda: script.asked == ["list", "watch from 5", "list", "watch from 50"], "it continues")
 
 
+@pytest.mark.server
 async def test_it_lists_again_after_an_outage_and_logs_that_once(caplog: pytest.LogCaptureFixture) -> None:
     script = Script([(5, "ab"), (3, "b")], [[503], [503]])  # restored from a backup, so that versions are smaller
     async with followed(script) as table:
@@ -126,6 +130,7 @@ async def test_of_many_namespaces_the_whole_cluster_is_watched_at_once() -> None
     assert scopes._scopes() == set()
 
 
+@pytest.mark.server
 async def test_an_object_of_the_largest_size_arrives():
     """The API server takes 3 MB, and writes six bytes for some characters."""
     large = body("b", 6, text="x" * 18 * 2**20)
@@ -134,6 +139,7 @@ async def test_an_object_of_the_largest_size_arrives():
 
 
 @pytest.mark.parametrize("event", [("ADDED", {"metadata": {"resourceVersion": "6"}}), ("ADDED", []), ("ERROR", None)])
+@pytest.mark.server
 async def test_an_event_that_cannot_be_read_ends_nothing(event):
     later = ("ADDED", body("c", 7))
     async with followed(Script([(5, "a"), (6, "a")], [[event, later], [later]])) as table:

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.connections
 
 
+@pytest.mark.server
 def test_a_reply_that_comes_after_a_timeout_can_still_be_read(tmp_path: Path) -> None:
     path = str(tmp_path / "redis.sock")
     settings = Settings.load({"redis_url": f"unix://{path}"})
@@ -46,6 +47,7 @@ def test_a_reply_that_comes_after_a_timeout_can_still_be_read(tmp_path: Path) ->
         connection.close()
 
 
+@pytest.mark.server
 def test_a_full_server_is_recognised_also_if_it_has_closed_before_the_first_command(tmp_path):
     path = str(tmp_path / "redis.sock")
     settings = Settings.load({"redis_url": f"unix://{path}"})
@@ -60,6 +62,7 @@ def test_a_full_server_is_recognised_also_if_it_has_closed_before_the_first_comm
     assert is_full(caught.value)
 
 
+@pytest.mark.server
 def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     pair = authority.issue("server", "localhost")
@@ -81,6 +84,7 @@ def test_a_connection_with_tls_that_another_thread_ends_is_closed(tmp_path: Path
 
 
 @pytest.mark.parametrize("data", [b":many\r\n", b"$long\r\n", b"*1\r\n$-\r\n", b"-MOVED away\r\n"])
+@pytest.mark.server
 def test_a_reply_with_a_malformed_number_is_refused(tmp_path, data):
     path = str(tmp_path / "redis.sock")
     settings = Settings.load({"redis_url": f"unix://{path}"})

@@ -40,6 +40,7 @@ def child() -> Iterator[subprocess.Popen[bytes]]:
 
 
 @pytest.mark.usefixtures("system")
+@pytest.mark.server
 def test_a_process_has_one_name_until_it_ends(child: subprocess.Popen[bytes]) -> None:
     own = callers.this()
     assert own == callers.this()
@@ -64,11 +65,13 @@ def called(*wrapper: str, code: str = PRINT_CALLER, **env: str) -> str:
     return subprocess.run(command, env={**os.environ, **env}, capture_output=True, check=True, text=True).stdout.strip()
 
 
+@pytest.mark.server
 def test_the_caller_is_the_process_that_started_the_program_also_by_a_wrapper() -> None:
     assert called() == callers.this()
     assert called("timeout", "60") == callers.this()
 
 
+@pytest.mark.server
 def test_a_program_whose_caller_has_ended_has_its_own_name() -> None:
     needs.program("setsid")
     left_behind = called("sh", "-c", 'setsid "$@" $$ &', "sh", code=WHEN_LEFT_BEHIND + PRINT_CALLER)
@@ -76,6 +79,7 @@ def test_a_program_whose_caller_has_ended_has_its_own_name() -> None:
     until(lambda: callers.has_ended(left_behind), "its process has ended")
 
 
+@pytest.mark.server
 def test_a_run_of_a_systemd_unit_is_one_caller() -> None:
     run = {"INVOCATION_ID": "0123456789abcdef"}
     started_by_systemd = ("sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$@"', "sh")

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
     Shell = Callable[..., "Started"]
 
+pytestmark = pytest.mark.server
+
 ENV = {"PATH": os.environ["PATH"]}
 
 
