@@ -72,7 +72,6 @@ def test_a_process_renews_and_ends_the_lease_of_an_ended_process(host: Cli) -> N
     assert holders(host) == []
 
 
-@pytest.mark.extended
 def test_a_lock_taken_in_a_command_substitution_is_the_scripts(host: Cli) -> None:
     """The subshell has ended, but its script works on: the trap of a script that was refused must not unlock."""
     refused = "trap 'koncli mutex unlock m' EXIT; koncli mutex lock m --timeout 0 || exit 4"
@@ -86,7 +85,6 @@ def test_a_lock_taken_in_a_command_substitution_is_the_scripts(host: Cli) -> Non
     assert [line.split()[0] for line in rest] == ["renewed", "unlocked"], done
 
 
-@pytest.mark.extended
 def test_subshells_of_one_script_exclude_each_other_also_where_its_output_is_a_pipe(host: Cli) -> None:
     done = host.shell("(koncli lease acquire l; true); (koncli lease acquire l --timeout 0; exit $?)")
     assert done.code == 4, done
@@ -98,7 +96,6 @@ def test_a_shell_that_replaces_itself_by_koncli_unlocks_its_lock(host: Cli) -> N
     assert (done.code, "unlocked mutex/m" in done.out, done.err) == (0, True, "")
 
 
-@pytest.mark.extended
 def test_a_shell_that_replaces_itself_by_koncli_ends_its_own_read_lock_before_that_of_its_caller(host: Cli) -> None:
     done = host.shell("""
         koncli rwmutex rlock r

@@ -89,7 +89,6 @@ def test_a_chosen_context_replaces_the_url_of_a_variable(cli: Cli, kubectl: Kube
     assert all(call.startswith("--context=prod ") for call in kubectl.calls)
 
 
-@pytest.mark.extended
 def test_each_namespace_has_its_own_user(cli: Cli, kubectl: Kubectl, redis: Server) -> None:
     with redis.client() as admin:
         for name in ("a", "b"):
@@ -102,7 +101,6 @@ def test_each_namespace_has_its_own_user(cli: Cli, kubectl: Kubectl, redis: Serv
         assert cli.ok("get", "mutexes", "-n", f"team-{name}", "-o", "name").out == f"mutex/{name}\n"
 
 
-@pytest.mark.extended
 def test_a_newer_koncli_than_the_controller_says_that_its_functions_are_missing(
     cli: Cli, kubectl: Kubectl, redis: Server
 ) -> None:
@@ -141,7 +139,6 @@ def test_a_namespace_without_the_secret_uses_localhost_and_says_why(cli: Cli) ->
         ),
     ],
 )
-@pytest.mark.extended(after=1)
 def test_a_missing_right_is_named_with_the_way_around_it(
     word: str, text: str, hint: str, cli: Cli, kubectl: Kubectl
 ) -> None:
@@ -190,7 +187,6 @@ def test_without_kubectl_the_error_names_it(cli: Cli, kubectl: Kubectl) -> None:
     assert result.error == "context dev: kubectl cannot be run: No such file or directory"
 
 
-@pytest.mark.extended
 def test_a_login_that_takes_longer_than_the_timeout_is_shown_and_waited_for(cli: Cli, kubectl: Kubectl) -> None:
     kubectl.write("login", "enter the code ABCD\n")
     running = cli.start("get", "barriers")
@@ -210,7 +206,6 @@ def test_an_error_that_kubectl_prints_just_before_it_exits_is_not_shown_as_a_pro
     assert (capsys.readouterr().err, errors[shown:]) == ("enter the code\n", b"error: no route\n")
 
 
-@pytest.mark.extended
 def test_tls_verifies_the_host_of_the_url_and_not_the_forwards(
     kubectl: Kubectl, fresh_server: FreshServer, tmp_path: Path
 ) -> None:
@@ -240,7 +235,6 @@ def test_a_redis_outside_the_cluster_is_reached_directly(cli: Cli, kubectl: Kube
 
 
 @pytest.mark.parametrize("fault", ["killed", "hangs"])
-@pytest.mark.extended(after=1)
 def test_a_wait_continues_after_its_forward_has_ended_or_leads_nowhere(fault: str, cli: Cli, kubectl: Kubectl) -> None:
     cli.k.barrier("b").define(expected=1)
     waiting = cli.start("barrier", "wait", "b", KONDUCTOR_SOCKET_TIMEOUT="500ms")
@@ -256,7 +250,6 @@ def test_a_wait_continues_after_its_forward_has_ended_or_leads_nowhere(fault: st
     assert waiting.end().code == 0
 
 
-@pytest.mark.extended
 def test_a_wait_may_begin_while_the_pod_restarts(cli: Cli, kubectl: Kubectl) -> None:
     cli.k.barrier("b").define(expected=1)
     kubectl.write(
@@ -294,7 +287,6 @@ def test_koncli_within_exec_stays_in_the_cluster_where_exec_began(cli: Cli, kube
     assert cli.k.barrier("b").status().arrived == 1
 
 
-@pytest.mark.extended
 def test_servers_that_a_cluster_names_by_address_are_found_as_pods(
     kubectl: Kubectl, fresh_server: FreshServer, tmp_path: Path
 ) -> None:
@@ -341,7 +333,6 @@ def test_as_a_plugin_koncli_has_the_name_that_was_typed(cli: Cli) -> None:
     assert "see kubectl konductor mutex --help" in cli.shell("kubectl-konductor mutex create-it").err
 
 
-@pytest.mark.extended
 def test_kubectl_completes_the_plugins_commands_objects_and_files(cli: Cli) -> None:
     cli.k.mutex("nightly").define()
     cli.k.mutex("weekly").define()
@@ -350,7 +341,6 @@ def test_kubectl_completes_the_plugins_commands_objects_and_files(cli: Cli) -> N
     assert cli.shell("kubectl_complete-konductor apply -f ''").out == ":0\n"
 
 
-@pytest.mark.extended
 def test_completion_looks_in_the_namespace_and_context_of_the_line(cli: Cli, kubectl: Kubectl) -> None:
     kubectl.secret("other", URL, context="prod")
     cli.ok("mutex", "create", "there", "-n", "other", "--context", "prod")
@@ -358,7 +348,6 @@ def test_completion_looks_in_the_namespace_and_context_of_the_line(cli: Cli, kub
     assert (completed.out, completed.err) == ("there\n:4\n", "")
 
 
-@pytest.mark.extended
 def test_a_chosen_context_also_holds_within_exec(cli: Cli, kubectl: Kubectl) -> None:
     (cli.cwd / "config.toml").write_text('redis-url = "redis://127.0.0.1:1"\n')
     kubectl.secret("etl", URL, context="prod")
@@ -369,7 +358,6 @@ def test_a_chosen_context_also_holds_within_exec(cli: Cli, kubectl: Kubectl) -> 
     assert cli.k.barrier("b").status().arrived == 1
 
 
-@pytest.mark.extended
 def test_a_rehearsal_asks_no_cluster(cli: Cli, kubectl: Kubectl) -> None:
     arrive = "koncli barrier create b --expected 1 && koncli barrier arrive b"
     container = {"name": "main", "image": "x", "command": ["sh", "-c", arrive]}
@@ -393,7 +381,6 @@ def test_doctor_checks_the_installation_and_says_what_a_new_namespace_lacks(cli,
 
 
 @pytest.mark.parametrize("mark, own", [("green", "blue"), ("blue", "blue"), ("blue", ""), ("blue taking-over", "")])
-@pytest.mark.extended(after=1)
 def test_doctor_compares_the_installation_of_redis_with_the_cluster(cli, kubectl, redis, mark, own):
     verdict = "ok" if mark == "blue" else "fail"
     with redis.client() as admin:

@@ -171,7 +171,6 @@ def test_each_missing_command_is_named(fresh_server: FreshServer, tmp_path: Path
 
 
 @pytest.mark.parametrize("command", ["blpop", "smembers", "unlink"])
-@pytest.mark.extended(after=1)
 def test_a_missing_command_of_the_drivers_is_named(fresh_server: FreshServer, tmp_path: Path, command: str) -> None:
     server = fresh_server("valkey")
     result, checks = examined(with_user(server, *acl.tenant("etl"), f"-{command}"), tmp_path)
@@ -219,7 +218,6 @@ def test_behind_sentinels_the_master_is_examined(tmp_path: Path, fresh_server: F
     assert "redis+sentinel://" in sentinel["topology"]["remedy"]
 
 
-@pytest.mark.extended
 def test_of_a_cluster_the_namespaces_node_is_examined(tmp_path: Path, fresh_server: FreshServer) -> None:
     fresh_server("valkey")
     with ClusterSet("valkey", directory()) as cluster:
@@ -286,7 +284,6 @@ def test_each_missing_administrative_command_is_named_with_its_effect(fresh_serv
         ("-client|setname", "ok", ""),
     ],
 )
-@pytest.mark.extended(after=1)
 def test_it_tries_what_the_controller_needs(fresh_server, tmp_path, rules, verdict, text):
     url = with_user(fresh_server(), *acl.controller(), *rules.split())
     result, checks = examined(f"{url}?client_name=doctor", tmp_path)

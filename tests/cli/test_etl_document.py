@@ -84,7 +84,6 @@ def test_koncli_applies_the_manifests_in_the_place_of_kubectl(cli: Cli) -> None:
     assert cli.ok("apply", "-f", "barriers.yaml").out.splitlines() == [f"{each} unchanged" for each in objects]
 
 
-@pytest.mark.extended
 def test_the_dashboard_reads_phase_arrived_and_available_with_jq(pipeline_on_both: Cli) -> None:
     for source in ("customers", "orders"):
         pipeline_on_both.k.barrier("extract-complete").arrive(source)

@@ -34,7 +34,6 @@ def test_a_guest_acquires_renews_and_releases(guest: Cli, given: str | None) -> 
 
 
 @pytest.mark.parametrize("given", [None, "h" * 253], ids=["default", "long"])
-@pytest.mark.extended(after=1)
 def test_a_koncli_within_exec_is_the_same_guest(guest: Cli, given: str | None) -> None:
     flags = ("-n", "etl", "--semaphore", "x", *(("--holder", given) if given else ()))
     done = guest.ok("exec", *flags, "--", "sh", "-c", 'echo "$KONDUCTOR_HOLDER"; koncli semaphore renew x')

@@ -45,7 +45,6 @@ ENDS = [(signal.SIGINT, 130, "interrupted"), (signal.SIGTERM, 143, "terminated")
 
 
 @pytest.mark.parametrize("signum,code,word", ENDS)
-@pytest.mark.extended(after=1)
 def test_a_waiter_that_is_ended_leaves_the_queue_at_once(cli: Cli, signum: int, code: int, word: str) -> None:
     semaphore = cli.k.semaphore("s")
     semaphore.define(1)
@@ -61,7 +60,6 @@ def test_a_waiter_that_is_ended_leaves_the_queue_at_once(cli: Cli, signum: int, 
 
 
 @pytest.mark.parametrize("command", ["exec --semaphore s", "once run o"])
-@pytest.mark.extended
 def test_a_signal_between_the_grant_and_the_command_leaves_nothing_held(cli: Cli, command: str) -> None:
     cli.k.semaphore("s").define(1)
     cli.k.once("o").define()
@@ -101,7 +99,6 @@ def test_an_interrupt_in_the_first_moments_is_as_quiet_as_a_later_one(cli: Cli) 
 
 
 @pytest.mark.parametrize("signum,code,word", ENDS)
-@pytest.mark.extended(after=1)
 def test_a_signal_inside_a_finalizer_ends_the_program_too(cli, signum, code, word):
     ended, said = struck_in_a_finalizer("koncli.main", signum, ["barrier", "wait", "b"], cli.env)
     assert (ended, said.splitlines()[-1]) == (code, word)

@@ -172,7 +172,6 @@ def test_a_wait_outlives_a_restart_of_redis(fresh_server: FreshServer, tmp_path:
 
 
 @pytest.mark.parametrize("verb", [("barrier", "watch", "b"), ("events", "-f")])
-@pytest.mark.extended(after=1)
 def test_watching_outlives_a_restart_of_redis(fresh_server: FreshServer, tmp_path: Path, verb: tuple[str, ...]) -> None:
     server = fresh_server("valkey")
     with cli_on(server.url, tmp_path) as cli:

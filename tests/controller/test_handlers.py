@@ -2,8 +2,6 @@
 
 import asyncio
 
-import pytest
-
 from konductor_core.models import SPECS
 from konductor_core.values.identity import Kind
 from tests.controller.emulation.api import resource_of
@@ -19,7 +17,6 @@ async def test_every_kind_is_watched_and_kopf_leaves_no_mark_on_it(any_server):
         assert not [write for write in stage.api.writes if write.headers.get("User-Agent", "").startswith("kopf")]
 
 
-@pytest.mark.extended
 async def test_the_leader_works_on_after_an_error_in_the_stream_of_a_watch(any_server, caplog):
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.api.apply(Kind.BARRIER, "b", {"expected": 2})
@@ -37,7 +34,6 @@ async def test_the_leader_works_on_after_an_error_in_the_stream_of_a_watch(any_s
         assert (controller.leader.leads, controller.leader.token) == (True, token)
 
 
-@pytest.mark.extended
 async def test_a_failed_discovery_is_repeated(any_server):
     refusals = [404]
     async with Stage(any_server.url) as stage:
@@ -48,7 +44,6 @@ async def test_a_failed_discovery_is_repeated(any_server):
     assert not refusals
 
 
-@pytest.mark.extended
 async def test_a_flood_of_events_leaves_turns_of_the_loop_to_the_election(any_server, monkeypatch):
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         for expected in (2, 3):  # the first may be found by a list

@@ -99,7 +99,6 @@ def test_a_standby_leads_as_soon_as_the_leader_stops(any_server: Server, start: 
     assert first.spans[0][1] < second.spans[0][0]
 
 
-@pytest.mark.extended
 def test_a_standby_takes_over_when_the_lease_of_a_dead_leader_expires(any_server: Server, start: Start) -> None:
     first = start(any_server, "one")
     until(lambda: first.leads, "the first leads")
@@ -121,7 +120,6 @@ def test_a_restarted_container_takes_over_the_lease_of_its_pod(any_server: Serve
     assert again.token == first.token
 
 
-@pytest.mark.extended
 def test_a_leader_that_cannot_renew_stops_without_an_answer_of_redis(fresh_server: FreshServer, start: Start) -> None:
     server = fresh_server()
     first = start(server, "one")
@@ -157,7 +155,6 @@ def test_without_redis_no_replica_leads_and_all_keep_trying(fresh_server: FreshS
     until(lambda: replica.leads, "it leads")
 
 
-@pytest.mark.extended
 def test_one_replica_leads_again_after_redis_was_wiped(any_server: Server, start: Start) -> None:
     replicas = [start(any_server, "one"), start(any_server, "two")]
     until(lambda: any(each.leads for each in replicas), "one leads")
@@ -169,7 +166,6 @@ def test_one_replica_leads_again_after_redis_was_wiped(any_server: Server, start
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-@pytest.mark.extended
 def test_a_standby_leads_after_the_leader_and_the_data_of_redis_were_lost_together(
     fresh_server: FreshServer, start: Start, *, restarts: bool
 ) -> None:

@@ -6,7 +6,6 @@ import asyncio
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-import pytest
 from kopf._cogs.clients import watching
 from kubernetes.aio.client import Configuration
 from kubernetes.aio.config.incluster_config import InClusterConfigLoader
@@ -23,6 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     import kmock
+    import pytest
 
     from tests.conftest import FreshServer
     from tests.support.servers import Server
@@ -93,7 +93,6 @@ async def test_a_resource_applied_while_the_watch_is_broken_is_reconciled_afterw
         await stage.shown("b", progress="0/4")
 
 
-@pytest.mark.extended
 async def test_it_waits_for_the_watches_of_all_existing_kinds(any_server: Server) -> None:
     async with Stage(any_server.url) as stage:
         await stage.api.apply(B, "b", {"expected": 2})
@@ -222,7 +221,6 @@ async def test_a_change_whose_message_was_lost_is_found_in_the_set_of_changed_ob
         assert controller.leader.leads
 
 
-@pytest.mark.extended
 async def test_it_stops_although_neither_redis_nor_the_api_ever_answers(fresh_server: FreshServer) -> None:
     server = fresh_server()
     async with Stage(without_timeout(server.url)) as stage:

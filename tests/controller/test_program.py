@@ -50,7 +50,6 @@ def waiting_an_hour(module: str, constant: str) -> list[str]:
         (["--kubeconfig", "/nowhere/config"], "kubeconfig '/nowhere/config' does not exist"),
     ],
 )
-@pytest.mark.extended(after=1)
 def test_an_invalid_option_is_one_clear_error(arguments: list[str], said: str) -> None:
     ended = run(*arguments)
     assert ended.returncode == 64
@@ -87,7 +86,6 @@ async def test_it_serves_http_and_stops_by_itself_on_term(any_server: Server, tm
         assert all(line[:4].isdigit() for line in controller.lines()), "each message is one line with its time"
 
 
-@pytest.mark.extended
 async def test_it_exits_at_its_deadline_while_redis_does_not_answer(fresh_server: FreshServer, tmp_path: Path) -> None:
     server, program = fresh_server(), waiting_an_hour("leader", "RELEASE_TIMEOUT")
     async with Stage(without_timeout(server.url)) as stage, process(stage, tmp_path, program=program) as controller:
@@ -98,7 +96,6 @@ async def test_it_exits_at_its_deadline_while_redis_does_not_answer(fresh_server
         server.resume()
 
 
-@pytest.mark.extended
 async def test_a_second_replica_stands_by_and_takes_over(any_server: Server, tmp_path: Path) -> None:
     for name in ("one", "two"):
         (tmp_path / name).mkdir()
@@ -114,7 +111,6 @@ async def test_a_second_replica_stands_by_and_takes_over(any_server: Server, tmp
             assert json.loads((await two.get("/status"))[1])["active"] is True
 
 
-@pytest.mark.extended
 async def test_a_replica_that_redis_refuses_is_not_ready_and_says_why(any_server: Server, tmp_path: Path) -> None:
     refused = any_server.url.replace("://", "://someone:wrong@")
     async with Stage(any_server.url) as stage, process(stage, tmp_path, "--redis-url", refused) as controller:
@@ -125,7 +121,6 @@ async def test_a_replica_that_redis_refuses_is_not_ready_and_says_why(any_server
         assert (await controller.get("/healthz"))[0] == 200
 
 
-@pytest.mark.extended
 async def test_a_replica_stays_ready_while_redis_is_down_and_says_why(
     fresh_server: FreshServer, tmp_path: Path
 ) -> None:
@@ -141,7 +136,6 @@ async def test_a_replica_stays_ready_while_redis_is_down_and_says_why(
         assert await controller.is_ready()
 
 
-@pytest.mark.extended
 async def test_its_log_can_be_json(any_server: Server, tmp_path: Path) -> None:
     async with Stage(any_server.url) as stage, process(stage, tmp_path, "--log-format", "json") as controller:
         await eventually(controller.is_ready, "it is ready", 30)
@@ -149,7 +143,6 @@ async def test_its_log_can_be_json(any_server: Server, tmp_path: Path) -> None:
         assert {"time", "level", "logger", "message"} <= documents[0].keys()
 
 
-@pytest.mark.extended
 async def test_it_waits_for_its_custom_resource_definitions(any_server: Server, tmp_path: Path) -> None:
     async with Stage(any_server.url) as stage:
         stage.api.refuse = lambda request: 404 if "konductor.io" in str(request.url) else None
@@ -163,7 +156,6 @@ async def test_it_waits_for_its_custom_resource_definitions(any_server: Server, 
             await eventually(controller.is_ready, "it is ready", 30)
 
 
-@pytest.mark.extended
 async def test_a_port_in_use_is_one_clear_error(any_server: Server, tmp_path: Path) -> None:
     async with (
         Stage(any_server.url) as stage,
@@ -175,7 +167,6 @@ async def test_a_port_in_use_is_one_clear_error(any_server: Server, tmp_path: Pa
         assert "Traceback" not in controller.log.read_text()
 
 
-@pytest.mark.extended
 async def test_it_watches_again_after_its_watches_have_ended(any_server: Server, tmp_path: Path) -> None:
     async with Stage(any_server.url) as stage, process(stage, tmp_path) as controller:
         await stage.api.apply(Kind.BARRIER, "b", {"expected": 2})
@@ -191,7 +182,6 @@ async def test_it_watches_again_after_its_watches_have_ended(any_server: Server,
             await stage.shown("b", progress=f"0/{expected}")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 async def test_a_signal_ends_the_wait_for_its_custom_resource_definitions(any_server, tmp_path, number):
     async with Stage(any_server.url) as stage:
@@ -203,7 +193,6 @@ async def test_a_signal_ends_the_wait_for_its_custom_resource_definitions(any_se
             assert controller.lines()[-1].endswith(f"{number.name}: ending")
 
 
-@pytest.mark.extended
 async def test_it_releases_the_leaders_permit_while_the_api_is_away(any_server, tmp_path):
     program = waiting_an_hour("main", "STOP_TIMEOUT")
     async with Stage(any_server.url) as stage, process(stage, tmp_path, program=program) as controller:

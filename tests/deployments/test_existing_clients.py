@@ -31,7 +31,6 @@ pytestmark = pytest.mark.connections
     ],
     ids=str,
 )
-@pytest.mark.extended(after=1)
 @pytest.mark.server
 def test_every_verb_works_with_the_login_and_database_of_a_client(made, options):
     server = made(TcpServer, "valkey")

@@ -22,7 +22,6 @@ pytestmark = [pytest.mark.connections, pytest.mark.server]
         "unix:{socket}?password={password}&db=2",
     ],
 )
-@pytest.mark.extended(after=1)
 def test_a_url_of_another_library_has_the_same_login_and_database(made, form):
     server = made(TcpServer, "valkey")
     url = form.format(password=ESCAPED, port=server.port, socket=server.socket)
@@ -32,7 +31,6 @@ def test_a_url_of_another_library_has_the_same_login_and_database(made, form):
         assert list(client.info("keyspace")) == ["db2"]
 
 
-@pytest.mark.extended
 def test_tls_options_are_taken_as_redis_py_and_celery_write_them(made):
     server = made(TlsServer, "redis", **{"tls-auth-clients": "no"})
     authority = quote(server.authority.certificate.read_text())

@@ -183,7 +183,6 @@ def test_the_demo_is_the_example_of_a_local_run() -> None:
 
 
 @pytest.mark.parametrize("about", examples())
-@pytest.mark.extended
 def test_the_examples_of_the_reference_work(pages: Runner, about: str) -> None:
     shell = pages.shell
     for path, text in SURROUNDINGS.items():

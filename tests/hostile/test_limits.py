@@ -116,7 +116,6 @@ def _events(stage: Stage) -> int:
     return sum(resource == EVENTS for resource, _, _ in stage.api.objects)
 
 
-@pytest.mark.extended
 async def test_messages_about_unknown_objects_delay_no_other_namespace(any_server: Server) -> None:
     async with Stage(any_server.url) as stage:
         await stage.api.add(NAMESPACES, "evil")

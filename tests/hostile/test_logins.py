@@ -35,7 +35,6 @@ async def _change(stage: Stage, method: str, **annotations: str) -> None:
 
 
 @pytest.mark.parametrize("again", [True, False])
-@pytest.mark.extended(after=1)
 async def test_a_namespace_deleted_while_no_controller_ran_leaves_no_user_and_no_objects(
     guarded: Server, *, again: bool
 ) -> None:
@@ -75,7 +74,6 @@ async def test_a_new_password_leaves_the_former_one_valid_for_the_given_time(gua
         await eventually(lambda: "konductor.io/rotate-password" not in found["metadata"]["annotations"], "done once")
 
 
-@pytest.mark.extended
 async def test_a_replica_that_has_lost_its_users_gets_the_former_password_back_too(fresh_server: FreshServer) -> None:
     master = fresh_server(tcp=True, options={"repl-diskless-sync-delay": "0"})
     replica = fresh_server(tcp=True, options={"replicaof": f"127.0.0.1 {master.port}"})

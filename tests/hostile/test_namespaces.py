@@ -17,7 +17,6 @@ KEYS = ("index", "dirty", "awaited", "seq", "marker", "mirrors")
 
 
 @pytest.mark.parametrize("member", ["junk/x", "junk", "", "semaphore/", "semaphore/../x", "semaphore/\n", "a/b/c/d"])
-@pytest.mark.extended(after=1)
 async def test_members_of_the_index_that_name_no_object_are_ignored(any_server: Server, member: str) -> None:
     async with Stage(any_server.url) as stage:
         await stage.api.add(NAMESPACES, "evil")
@@ -31,7 +30,6 @@ async def test_members_of_the_index_that_name_no_object_are_ignored(any_server: 
 
 
 @pytest.mark.parametrize("key", KEYS)
-@pytest.mark.extended(after=1)
 async def test_a_key_of_another_type_stops_no_other_namespace(any_server: Server, key: str) -> None:
     async with Stage(any_server.url) as stage:
         await stage.api.add(NAMESPACES, "evil")

@@ -82,7 +82,6 @@ def _pings(url: str) -> bool:
             return False
 
 
-@pytest.mark.extended
 async def test_a_namespace_that_takes_all_connections_loses_them_and_the_others_connect(small: Server) -> None:
     async with Stage(small.tcp_url) as stage, stage.controller() as controller:
         evil, other = await _two(stage)
@@ -124,7 +123,6 @@ def _limit(server: Server) -> int:
         return int(admin.info("memory")["maxmemory"])
 
 
-@pytest.mark.extended
 async def test_a_namespace_returns_once_its_data_was_deleted_and_has_its_objects_again(
     small: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -151,7 +149,6 @@ async def test_a_namespace_returns_once_its_data_was_deleted_and_has_its_objects
             assert not admin.exists("konductor:{etl}:junk-0")
 
 
-@pytest.mark.extended
 async def test_a_namespace_that_the_operator_has_exempted_is_not_disabled(small: Server) -> None:
     async with Stage(small.tcp_url) as stage, stage.controller() as controller:
         evil, _ = await _two(stage)

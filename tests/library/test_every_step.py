@@ -138,7 +138,6 @@ class Striker:
 
 
 @pytest.mark.parametrize("name", CALLS)
-@pytest.mark.extended(after=1)
 def test_a_signals_exception_reaches_the_program_and_leaves_nothing(world, any_server, name):
     def ring(*_):
         raise AlarmError

@@ -46,7 +46,6 @@ def test_a_process_that_is_killed_later_gives_way_at_the_end_of_a_block(k, prede
     assert k.semaphore("two").status().in_use == 0
 
 
-@pytest.mark.extended
 def test_a_lease_that_another_process_has_adopted_does_not_give_way(k, predecessor):
     kill(predecessor)
     k.semaphore("two").renew("loader", predecessor.token)

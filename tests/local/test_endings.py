@@ -24,7 +24,6 @@ def gone(mark: str) -> bool:
     return wait_until(lambda: not processes(mark))
 
 
-@pytest.mark.extended
 def test_the_processes_of_a_run_can_be_seen_while_it_runs(local: Local, mark: str, mounts: tuple[str, ...]) -> None:
     """The other tests rely on this."""
     run = local.start(job(f"work-{mark}", STUBBORN.format(mark=mark)), args=mounts, cold=True)
@@ -53,7 +52,6 @@ def test_a_killed_runner_leaves_no_process(local: Local, mark: str, mounts: tupl
 
 
 @pytest.mark.parametrize("after", ["Valkey", "created", "ready"])
-@pytest.mark.extended(after=1)
 def test_a_runner_killed_while_it_starts_leaves_no_process(local: Local, mark: str, after: str) -> None:
     run = local.start(
         job(f"work-{mark}", STUBBORN.format(mark=mark), job={"completions": 4, "parallelism": 4}),
@@ -65,7 +63,6 @@ def test_a_runner_killed_while_it_starts_leaves_no_process(local: Local, mark: s
 
 
 @pytest.mark.parametrize("number,code", [(signal.SIGINT, 130), (signal.SIGTERM, 143), (signal.SIGHUP, 129)])
-@pytest.mark.extended(after=1)
 def test_a_signal_deletes_the_pods_with_grace(local: Local, mark: str, number: signal.Signals, code: int) -> None:
     script = f"trap 'echo tidy; exit 0' TERM; echo ready; while :; do sleep 0.05; done # {mark}"
     run = local.start(job(f"work-{mark}", script), bare_pod(f"pod-{mark}", script))

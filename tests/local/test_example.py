@@ -69,7 +69,6 @@ def test_the_example_runs_in_order_and_fills_the_warehouse(local: Local, mounts:
     assert re.fullmatch(r"-- complete: 10 jobs, 10 pods in .*; exit code 0", tail[-1])
 
 
-@pytest.mark.extended
 def test_a_failing_program_stops_the_example_with_the_reason(local: Local) -> None:
     broken = local.folder / "broken"
     broken.mkdir()
@@ -87,7 +86,6 @@ def test_a_failing_program_stops_the_example_with_the_reason(local: Local) -> No
     )
 
 
-@pytest.mark.extended
 def test_the_documents_snippets_run_once_the_missing_three_have_arrived(local: Local, valkey_server: Server) -> None:
     with Konductor(valkey_server.url, namespace="etl") as k:
         barrier = k.barrier("extract-complete")
@@ -108,7 +106,6 @@ def test_the_documents_snippets_run_once_the_missing_three_have_arrived(local: L
     assert "complete: 4 jobs, 4 pods" in done.stdout
 
 
-@pytest.mark.extended
 def test_alone_the_documents_two_extracts_leave_the_others_waiting(local: Local) -> None:
     done = run(local, str(SNIPPETS), "--path", str(BIN), "--timeout", "8s")
     assert done.returncode == 3
@@ -135,7 +132,6 @@ def test_each_program_explains_itself(program: str) -> None:
         (["load-data", "--target=absent", "--report"], "unable to open database file"),
     ],
 )
-@pytest.mark.extended(after=1)
 @pytest.mark.server
 def test_the_programs_say_what_is_wrong_in_one_line(tmp_path: Path, command: list[str], words: str) -> None:
     (tmp_path / "bad").write_text('{"a": 1}\n{"a": \n', encoding="utf-8")

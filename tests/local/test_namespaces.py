@@ -31,7 +31,6 @@ def core(kind: str, name: str, **fields: object) -> Manifest:
     return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
 
 
-@pytest.mark.extended
 def test_the_teams_of_the_example_keep_to_the_permits_and_to_the_cap(local: Local, valkey_server: Server) -> None:
     result = local.start_files(str(EXAMPLE), "--redis-url", valkey_server.url, "--keep", *LIMITED).finish()
     assert (result.code, result.err) == (0, ""), result
@@ -46,7 +45,6 @@ def test_the_teams_of_the_example_keep_to_the_permits_and_to_the_cap(local: Loca
     assert (granted, held.total()) == ({"team-a": 4, "team-b": 3, "team-c": 3}, 0)
 
 
-@pytest.mark.extended
 def test_equal_names_are_two_holders_and_waits_stay_at_home(local: Local) -> None:
     """Each pod ends only when both hold a permit."""
     both = "koncli -n warehouse barrier arrive both --wait --arrival-id $KONDUCTOR_NAMESPACE"
@@ -105,7 +103,6 @@ def test_a_call_of_an_uninvited_namespace_fails(local: Local) -> None:
     assert "FAILED team-c/pod/load" in result.lines[-1]
 
 
-@pytest.mark.extended
 def test_manifests_without_a_namespace_are_in_that_of_the_option(local: Local) -> None:
     documents = connections(1), guest("", bare_pod("load", "echo $KONDUCTOR_POD_NAMESPACE"))
     result = local.run(*documents, args=("-n", "team-a", *LIMITED))
@@ -113,7 +110,6 @@ def test_manifests_without_a_namespace_are_in_that_of_the_option(local: Local) -
     assert "-- Namespace warehouse is not among the manifests: it counts as shared" in result.lines
 
 
-@pytest.mark.extended
 def test_existing_objects_of_every_namespace_are_protected(local: Local, valkey_server: Server) -> None:
     own = placed("team-a", konductor("Mutex", "table")), guest("team-a", job("load", "true"))
     external = "--redis-url", valkey_server.url, *LIMITED
@@ -159,7 +155,6 @@ def test_gates_see_the_workloads_of_the_namespace_that_they_name(local: Local) -
     assert "-- team-b/deployment/api: 1/1 available" in result.lines
 
 
-@pytest.mark.extended
 def test_a_run_that_is_out_of_time_says_what_the_guests_wait_for(local: Local) -> None:
     result = local.run(host(), connections(0), guest("team-a", job("load", "true")), args=("--timeout", "8s"))
     assert result.code == 3

@@ -133,7 +133,6 @@ def test_an_indexed_job_runs_each_index_once_with_its_host_name(local: Local) ->
     assert sorted(result.said()) == [f"{index} work-{index} work-{index}" for index in range(3)]
 
 
-@pytest.mark.extended
 def test_parallelism_bounds_how_many_pods_run_at_once(local: Local) -> None:
     count = (
         "mkdir /tries/$HOSTNAME; until n=$(ls /tries | wc -l); [ $n -ge 2 -o -e /tries/.met ]; "
@@ -151,7 +150,6 @@ def test_a_job_past_its_deadline_fails(local: Local) -> None:
     assert "FAILED job/slow: DeadlineExceeded" in result.lines[-1]
 
 
-@pytest.mark.extended
 def test_a_pod_past_its_deadline_fails_and_is_replaced(local: Local) -> None:
     result = local.run(job("work", f"{TRY} [ $n -ge 1 ] || exec sleep 300", activeDeadlineSeconds=1, **TRIES))
     assert result.code == 0, result
@@ -183,7 +181,6 @@ def test_a_sidecar_runs_as_long_as_the_app(local: Local) -> None:
     assert result.said() == ["work"]
 
 
-@pytest.mark.extended
 def test_objects_of_the_manifests_coordinate_the_pods(local: Local) -> None:
     wait = {"name": "wait", "command": ["koncli", "barrier", "wait", "ready", "--timeout=1m"]}
     result = local.run(
@@ -197,7 +194,6 @@ def test_objects_of_the_manifests_coordinate_the_pods(local: Local) -> None:
     assert any(line.startswith("-- barrier/ready: Open, arrived 1/1") for line in result.lines)
 
 
-@pytest.mark.extended
 def test_an_app_releases_the_lease_of_its_init_container(local: Local) -> None:
     take = {"name": "take", "command": ["koncli", "semaphore", "acquire", "slots", "--wait", "--ttl=30m"]}
     result = local.run(
@@ -277,7 +273,6 @@ def test_objects_that_existed_before_the_run_change_only_if_allowed(local: Local
 
 
 @pytest.mark.parametrize("script", ["true", "koncli barrier arrive real"])
-@pytest.mark.extended(after=1)
 def test_an_existing_object_that_no_manifest_defines_is_protected_too(
     local: Local, valkey_server: Server, script: str
 ) -> None:

@@ -383,7 +383,6 @@ async def _arrive_and_wait(konductor: AsyncKonductor, arrival: str) -> None:
     await konductor.barrier("all").arrive_and_wait(arrival, timeout="10s")
 
 
-@pytest.mark.extended
 def test_a_holder_and_every_waiting_task_get_their_turn_where_few_clients_are_allowed(
     fresh_server: FreshServer,
 ) -> None:

@@ -232,7 +232,6 @@ def test_a_block_that_is_cancelled_at_its_end_gives_back(k: Konductor, *, renew:
 
 
 @pytest.mark.parametrize("several", [False, True])
-@pytest.mark.extended(after=1)
 def test_a_block_that_a_signal_interrupts_at_its_end_gives_back(place: Place, *, several: bool) -> None:
     """As Celery does when a task has taken too long: the signal raises an exception, at any moment."""
     place.k.semaphore("one").define(permits=1)
@@ -243,7 +242,6 @@ def test_a_block_that_a_signal_interrupts_at_its_end_gives_back(place: Place, *,
 
 
 @pytest.mark.parametrize("renew", [False, True])
-@pytest.mark.extended(after=1)
 def test_a_process_ends_though_a_generator_holds_a_lease(k: Konductor, *, renew: bool) -> None:
     """The interpreter closes the generator when all threads but the first stand still."""
     program = f"""

@@ -181,7 +181,6 @@ ALLOWED = 12
 """Clients of the server, the tests' own among them."""
 
 
-@pytest.mark.extended
 def test_a_holder_and_every_waiting_thread_get_their_turn_where_few_clients_are_allowed(
     fresh_server: FreshServer,
 ) -> None:
@@ -209,7 +208,6 @@ def test_a_holder_and_every_waiting_thread_get_their_turn_where_few_clients_are_
         until(lambda: len(got) == WAITERS, "every thread had its turn")
 
 
-@pytest.mark.extended
 def test_a_call_takes_the_connection_of_a_wait_when_none_is_left(fresh_server: FreshServer) -> None:
     server = fresh_server(options={"maxclients": str(ALLOWED)})
     with Konductor(server.url, namespace="races") as k, server.client() as client, server.client() as another:
@@ -268,7 +266,6 @@ with Konductor(sys.argv[1], namespace="races") as k:
 """
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("lookup_seconds", ["0", "0.2"])
 def test_waiting_threads_leave_files_to_a_program_that_may_open_few(any_server: Server, lookup_seconds: str) -> None:
     process = subprocess.run(

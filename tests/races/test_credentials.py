@@ -54,7 +54,6 @@ def change_password(server: Server, password: str) -> None:
 
 
 @pytest.mark.parametrize("source", ["variable", "file"])
-@pytest.mark.extended
 def test_a_lease_outlives_a_new_password_that_the_client_hears_of_late(
     guarded: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, source: str
 ) -> None:

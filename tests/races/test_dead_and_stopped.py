@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import pytest
-
 from tests.support.checker import LATE_MS, Rules, check_permits
 from tests.support.history import server_ms
 from tests.support.servers import until
@@ -40,7 +38,6 @@ def die(worker: Worker, ttl: str) -> None:
     worker.kill()
 
 
-@pytest.mark.extended
 def test_a_killed_holder_hands_on_when_its_ttl_ends(place: Place, lag: Lag) -> None:
     place.k.semaphore("one").define(permits=1)
     late = []
@@ -111,7 +108,6 @@ def test_killed_waiters_ahead_cost_the_first_living_one_no_claim_window(places: 
             assert line.judge(LATE_MS + lag.worst_ms) <= LATE_MS + lag.worst_ms, line.name
 
 
-@pytest.mark.extended
 def test_killed_waiters_do_not_stop_the_others(place: Place) -> None:
     """Processes that acquire and release are killed one after the other, most of them while they wait."""
     semaphore = place.k.semaphore("storm")

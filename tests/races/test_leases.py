@@ -372,7 +372,6 @@ def test_a_forked_child_uses_no_connection_that_its_parent_had_borrowed(k: Kondu
 
 
 @pytest.mark.parametrize("kind", SERVERS)
-@pytest.mark.extended
 def test_a_renewed_lease_outlives_a_crash_of_a_server_that_keeps_a_log(fresh_server, kind, monkeypatch):
     server = fresh_server(kind, options={"appendonly": "yes", "appendfsync": "always"})
     with Konductor(server.url, namespace="races") as k, server.client() as client:

@@ -22,7 +22,6 @@ WAITERS = 20
 KILLED = 15
 
 
-@pytest.mark.extended
 def test_it_opens_once_and_all_who_wait_return(place: Place) -> None:
     barrier, chance = place.k.barrier("all"), random.Random(3)
     barrier.define(expected=ARRIVALS, timeout="2m")

@@ -44,7 +44,6 @@ WRITES = {
 
 @pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
 @pytest.mark.parametrize("is_async", [False, True], ids=["threads", "asyncio"])
-@pytest.mark.extended(after=1)
 def test_no_write_succeeds_on_a_master_without_its_replica(any_server, write, is_async):
     with Konductor(any_server.url, namespace="races") as k:
         k.semaphore("x").define(1)

@@ -84,7 +84,6 @@ def callers(server):
         return sum(each["cmd"] in {"fcall", "blpop"} for each in client.client_list())
 
 
-@pytest.mark.extended(after=1)
 def test_after_a_planned_failover_an_old_and_a_new_client_do_not_both_hold(sentinels, lock):
     former = never_demoted(sentinels.master)
     until(lambda: subscribers(sentinels), "the client listens")
@@ -95,7 +94,6 @@ def test_after_a_planned_failover_an_old_and_a_new_client_do_not_both_hold(senti
 
 
 @pytest.mark.usefixtures("no_heartbeat")
-@pytest.mark.extended
 def test_a_waiter_that_is_blocked_on_a_silent_master_moves_at_the_announcement(sentinels, lock):
     with Konductor(sentinels.url, namespace="races") as other, ThreadPoolExecutor() as pool:
         held = other.mutex("m").lock()
@@ -115,7 +113,6 @@ def test_the_subscription_ends_with_the_client(sentinels):
     until(lambda: not subscribers(sentinels), "it has left")
 
 
-@pytest.mark.extended
 def test_a_client_that_may_not_subscribe_asks_for_the_master(sentinels, lock):
     with sentinels.sentinel.client() as client:
         client.execute_command("ACL", "SETUSER", "default", "-subscribe")
@@ -148,7 +145,6 @@ def test_a_wait_outlasts_a_replica_that_does_not_acknowledge(sentinels):
 
 @pytest.mark.parametrize("is_existing", [False, True])
 @pytest.mark.parametrize("refusal", [("min-replicas-to-write", "1"), ("replicaof", "127.0.0.1 1")])
-@pytest.mark.extended
 def test_a_sentinel_that_is_cut_off_with_a_former_master_is_passed_over(sentinels, fresh_server, refusal, is_existing):
     former = fresh_server(tcp=True, options=dict([refusal]))
     stale = fresh_server(sentinel=True, options={"sentinel": f"monitor {SERVICE} 127.0.0.1 {former.port} 2"})
@@ -193,7 +189,6 @@ def narrow_client(url):
 
 
 @pytest.mark.parametrize("is_asyncio", [False, True])
-@pytest.mark.extended
 def test_clients_follow_the_promotion_while_a_slow_replica_delays_the_announcement(slow, is_asyncio):
     former = slow.master
     with ExitStack() as stack:
@@ -210,7 +205,6 @@ def test_clients_follow_the_promotion_while_a_slow_replica_delays_the_announceme
         assert not callers(former)
 
 
-@pytest.mark.extended
 def test_a_user_that_may_only_list_masters_leaves_the_former_one_and_takes_the_word_of_another_sentinel(
     slow, fresh_server
 ):
@@ -231,7 +225,6 @@ def test_a_user_that_may_only_list_masters_leaves_the_former_one_and_takes_the_w
             assert not callers(former)
 
 
-@pytest.mark.extended
 def test_a_sentinel_that_has_not_heard_of_the_promotion_is_passed_over(slow, fresh_server):
     former = fresh_server("valkey", tcp=True)  # a server apart: Sentinels hear of each other through those they share
     watch = {"sentinel": f"monitor {SERVICE} 127.0.0.1 {former.port} 2", "user": f"narrow on >secret {NARROW_RULE}"}

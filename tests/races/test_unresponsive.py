@@ -78,7 +78,6 @@ def test_a_renewed_lease_is_lost_at_its_deadline(proxy: Proxy) -> None:
         assert lease.expires_in == 0
 
 
-@pytest.mark.extended
 def test_a_renewed_lease_outlives_connections_that_have_died_silently(proxy: Proxy) -> None:
     """New connections work, and one try takes a third of the TTL at most."""
     with (
@@ -95,7 +94,6 @@ def test_a_renewed_lease_outlives_connections_that_have_died_silently(proxy: Pro
         assert lease.expires_in > 0
 
 
-@pytest.mark.extended
 def test_a_task_keeps_its_lease_over_connections_that_have_died_silently(proxy: Proxy) -> None:
     async def work() -> None:
         async with (
@@ -113,7 +111,6 @@ def test_a_task_keeps_its_lease_over_connections_that_have_died_silently(proxy: 
     asyncio.run(work())
 
 
-@pytest.mark.extended
 def test_a_renewal_by_hand_without_an_answer_does_not_cost_the_lease(proxy: Proxy) -> None:
     async def renew() -> None:
         async with (

@@ -18,7 +18,6 @@ from tools.surface.entries import as_text, listed
 
 
 @pytest.mark.server
-@pytest.mark.extended
 def test_no_entry_of_the_public_surface_has_gone():
     present = {entry for each in (cluster, library, outputs, programs) for entry in each.entries()}
     gone = listed() - present - {(owner, f"{name}!") for owner, name in present}  # required may become optional

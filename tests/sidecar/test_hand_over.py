@@ -27,7 +27,6 @@ def test_the_keeper_takes_the_grant_of_a_waiter_and_releases_it_at_its_end(pod, 
 
 
 @pytest.mark.parametrize("keeper", ["not started", "killed", "frozen"])
-@pytest.mark.extended(after=1)
 def test_without_a_keeper_the_acquire_neither_ends_nor_keeps_its_permits(pod, keeper):
     if keeper != "not started":
         first = pod.keep(*KEEPERS[0])

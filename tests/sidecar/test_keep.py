@@ -119,7 +119,6 @@ def test_on_term_it_gives_everything_back(pod: Pod) -> None:
 
 
 @pytest.mark.parametrize("delay", [0.03, 0.12, 0.25])
-@pytest.mark.extended(after=1)
 def test_a_term_that_comes_before_it_is_ready_gives_everything_back_too(pod: Pod, delay: float) -> None:
     acquired(pod, ttl="30s")
     keeper = pod.start("keep", cold=True)
@@ -188,7 +187,6 @@ def test_redis_says_that_the_lease_is_lost(pod: Pod) -> None:
     assert pod.grant("load", "state") == "lost"
 
 
-@pytest.mark.extended
 def test_a_lease_that_could_not_be_renewed_in_time_is_lost_and_reported_once_redis_is_back(
     fragile: Pod, fragile_server: Server
 ) -> None:
@@ -503,7 +501,6 @@ def test_with_no_wait_it_fails_its_hook_holding_nothing_until_all_its_leases_are
 
 @pytest.mark.parametrize("on_lost,state", [("continue", "held"), ("delete-pod", "held"), ("signal", "lost")])
 @pytest.mark.parametrize("api", [(), ("--api", "--no-loopback")])
-@pytest.mark.extended
 def test_a_lease_that_redis_has_kept_through_an_outage_is_held_until_the_pod_ends(
     fragile, fragile_server, on_lost, state, api
 ):

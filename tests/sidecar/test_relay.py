@@ -67,7 +67,6 @@ def test_each_container_has_its_own_log(pod):
     "options, code",
     [(("--timeout", "200ms"), 3), (("--timeout", "0"), 4), (("--ttl", "bald"), 64), (("--holder", "\udcff"), 64)],
 )
-@pytest.mark.extended(after=1)
 def test_a_failure_has_the_exit_code_and_the_error_of_a_container_that_acquires_by_itself(pod, options, code):
     other = pod.k.semaphore("load").acquire(holder="other", ttl="1h")
     keeper = pod.keep(*KEEP[1:])

@@ -63,7 +63,6 @@ def probe(folder):
     )
 
 
-@pytest.mark.extended
 def test_the_cluster_tests_leave_the_current_context_alone(machine):
     done, calls = machine("pytest", "tests/e2e/test_names.py", programs=["kubectl"])
     assert "need a cluster (make test-cluster)" in done.stdout.replace("needs", "need")
@@ -77,7 +76,6 @@ def test_without_a_way_to_a_cluster_it_says_what_is_missing(machine):
         assert remedy in done.stderr
 
 
-@pytest.mark.extended
 def test_the_tests_get_the_named_context_and_no_other(machine, tmp_path):
     (tmp_path / "kubectl").symlink_to(needs.program("kubectl"))
     done, _ = machine("tools.cluster", "--context=test", *probe(tmp_path))
@@ -99,7 +97,6 @@ def test_a_cluster_of_kind_gets_the_images_and_is_deleted_also_after_a_failure(m
     assert f"kubeconfig: {create[4].removeprefix('--kubeconfig=')}" in done.stdout
 
 
-@pytest.mark.extended
 def test_a_cluster_of_kind_gets_the_images_of_the_release_that_an_upgrade_starts_with(machine, tmp_path):
     (release := tmp_path / "release/tools").mkdir(parents=True)
     for name in ("__init__.py", "dist.py"):

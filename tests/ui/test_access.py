@@ -54,7 +54,6 @@ def test_a_request_without_the_secret_learns_nothing(cli: Cli) -> None:
             assert "etl" not in text
 
 
-@pytest.mark.extended
 def test_a_name_that_points_to_this_machine_is_refused(cli: Cli) -> None:
     served = serve(cli)
     for host in ("attacker.example", "attacker.example:80", "127.0.0.1.attacker.example", "localhost.", ""):
@@ -62,7 +61,6 @@ def test_a_name_that_points_to_this_machine_is_refused(cli: Cli) -> None:
     assert answer(served.page("/etl"), Host="localhost:80")[0] == 200
 
 
-@pytest.mark.extended
 def test_a_request_that_cannot_be_read_leaves_no_trace_on_the_terminal(cli: Cli) -> None:
     served = serve(cli)
     assert answer(f"{served.origin}/{'x' * 9_000}")[0] == 400
@@ -70,7 +68,6 @@ def test_a_request_that_cannot_be_read_leaves_no_trace_on_the_terminal(cli: Cli)
 
 
 @pytest.mark.parametrize("with_sudo", [False, True])
-@pytest.mark.extended
 def test_another_user_of_the_machine_is_refused_even_with_the_secret(cli: Cli, *, with_sudo: bool) -> None:
     if os.getuid():
         needs.skip("root", "sudo")

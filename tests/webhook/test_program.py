@@ -94,7 +94,6 @@ async def until_status(url: str, *statuses: int) -> int:
     return status
 
 
-@pytest.mark.extended
 async def test_it_knows_the_ports_that_a_mesh_has_to_exclude_and_the_name_that_a_pod_has_to_resolve(
     running: tuple[subprocess.Popen[bytes], int, int, Authority],
 ) -> None:

@@ -148,7 +148,6 @@ def tell(cli: Cli, lines: list[Line], group: str = "") -> None:
 
 
 @pytest.mark.parametrize("kind", Kind, ids=str)
-@pytest.mark.extended(after=1)
 def test_every_known_line_of_a_kind_works(scripts: Cli, kind: Kind) -> None:
     tell(scripts, LINES[kind], kind.key)
 

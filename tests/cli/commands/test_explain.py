@@ -11,14 +11,14 @@ import sys
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-import pytest
-
 from konductor_core import AsyncKonductor
 from konductor_core.errors import NotFound
 from konductor_core.flows.reading import scenes
 from tests.support.servers import until
 
 if TYPE_CHECKING:
+    import pytest
+
     from konductor_core.explain.live.explanation import Explanation
     from tests.cli.running import Cli
 
@@ -87,7 +87,6 @@ def test_two_processes_that_wait_for_each_others_mutex_are_a_deadlock_until_one_
         second.wait(30)  # its own lock was taken from it, so how it ends is its affair
 
 
-@pytest.mark.extended
 def test_commands_within_two_execs_that_wait_for_each_others_lock_are_a_deadlock(cli: Cli) -> None:
     cli.k.barrier("both").define(expected=2)
     for name in ("a", "b"):

@@ -82,7 +82,6 @@ def test_rows_outlive_their_key_and_not_their_object(cli: Cli, valkey_server: Se
 
 
 @pytest.mark.parametrize("key, kept", [(None, 250), ("k", 1_000)])
-@pytest.mark.extended(after=1)
 def test_the_history_is_bounded_and_says_so(cli: Cli, key: str | None, kept: int) -> None:
     cli.k.semaphore("s").define(3, keyed=bool(key))
     semaphore = cli.k.semaphore("s", key=key)
@@ -117,7 +116,6 @@ def refuse(mutex: Any, times: int) -> None:
 
 @pytest.mark.parametrize("key", [None, "k"])
 @pytest.mark.parametrize("on_conflict", ["Skip", "Queue"])
-@pytest.mark.extended
 def test_requests_without_a_grant_push_no_lease_out(cli: Cli, key: str | None, on_conflict: Any) -> None:
     cli.k.mutex("m").define(on_conflict=on_conflict, keyed=bool(key))
     mutex = cli.k.mutex("m", key=key)
@@ -130,7 +128,6 @@ def test_requests_without_a_grant_push_no_lease_out(cli: Cli, key: str | None, o
     assert not history(cli, "mutex/m")["cutOff"]
 
 
-@pytest.mark.extended
 def test_a_key_keeps_its_leases_among_busy_keys(cli: Cli) -> None:
     cli.k.mutex("m").define(keyed=True, on_conflict="Skip")
     with cli.k.mutex("m", key="quiet").lock(holder="hung", ttl="1h"):

@@ -66,7 +66,6 @@ def test_the_command_runs_under_a_lease_and_finds_it_in_its_environment(s: Cli) 
         (("once", "run", "o"), {}),
     ],
 )
-@pytest.mark.extended(after=1)
 def test_the_command_gets_the_callers_variables_and_only_konductors_besides(s: Cli, verb, locale) -> None:
     s.k.once("o").define()
     given = {name.encode(): text.encode() for name, text in s.env.items() if not name.startswith(("LANG", "LC_"))}
@@ -201,13 +200,11 @@ def test_a_reader_sees_when_the_command_closes_its_stdout(s: Cli) -> None:
     assert s.shell(script).out == "out\nend\n"
 
 
-@pytest.mark.extended
 def test_a_writer_sees_when_the_command_does_not_read_on(s: Cli) -> None:
     assert s.shell("yes | koncli exec --semaphore s -- head -n 1").out == "y\n"
     assert s.shell("set -o pipefail; koncli exec --semaphore s -- yes | head -n 1").code == 141
 
 
-@pytest.mark.extended
 def test_in_a_script_that_ends_at_errors_it_is_like_the_command(s: Cli) -> None:
     script = (
         "set -e; koncli exec --semaphore s -- true; echo on; koncli exec --semaphore s -- sh -c 'exit 9'; echo never"
@@ -241,7 +238,6 @@ def test_contradictory_options_are_refused(s: Cli, arguments: tuple[str, ...], t
 
 
 @pytest.mark.parametrize("name", ["TERM", "INT", *map(extended, ("HUP", "QUIT", "USR1", "USR2"))])
-@pytest.mark.extended(after=1)
 def test_a_signal_is_passed_on_once(s: Cli, name: str) -> None:
     signum = getattr(signal, f"SIG{name}")
     running = _running(s, signum, lambda running: running.process.send_signal(signum))
@@ -303,7 +299,6 @@ def test_within_the_command_koncli_acts_for_the_lease_and_arrives_as_the_host(s:
     assert s.k.semaphore("s").status().counters["renewals"] == 1
 
 
-@pytest.mark.extended
 def test_flags_of_the_connection_hold_for_koncli_within_the_command(s: Cli) -> None:
     url = s.env["KONDUCTOR_REDIS_URL"]
     command = [KONCLI, *HOLD, "--redis-url", url, "-n", "etl", "--", KONCLI, "semaphore", "status", "s", "-o", "name"]

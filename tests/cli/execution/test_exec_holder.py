@@ -22,37 +22,31 @@ def host(cli):
     [OUTER, ("once", "run", "o/night", "--"), (*OUTER, "koncli", "exec", "--mutex", "middle", "--")],
     ids=["exec", "once run", "nested"],
 )
-@pytest.mark.extended(after=1)
 def test_scripts_exclude_each_other_at_other_objects(host, wrapper):
     assert host(*wrapper, "sh", "-c", RIVALS).code == 4
 
 
-@pytest.mark.extended
 def test_scripts_share_a_holder_that_the_user_has_named(host):
     host.ok("exec", "--holder", "job", *OUTER[1:], "sh", "-c", RIVALS)
     host.ok(*OUTER, "env", "KONDUCTOR_HOLDER=job", "sh", "-c", RIVALS)
 
 
-@pytest.mark.extended
 def test_two_commands_of_one_pod_exclude_each_other(host):
     lock = (*OUTER, "koncli", "mutex", "lock", "inner", "--timeout", "0")
     assert [host(*lock, POD_NAME="pod").code for _ in range(2)] == [0, 4]
 
 
 @pytest.mark.parametrize("option", ["", "--holder $KONDUCTOR_HOLDER"])
-@pytest.mark.extended
 def test_a_script_acts_for_each_exec_above_it(host, option):
     script = "koncli renew mutex/outer mutex/middle && koncli mutex lock outer --timeout 0"
     host.ok(*OUTER, "sh", "-c", f"koncli exec --mutex middle {option} -- sh -c '{script}'")
 
 
-@pytest.mark.extended
 def test_a_script_unlocks_what_it_has_locked_in_the_name_of_exec(host):
     script = "koncli mutex lock inner --holder $KONDUCTOR_HOLDER && koncli mutex unlock inner"
     host.ok(*OUTER, "sh", "-c", script)
 
 
-@pytest.mark.extended
 def test_the_library_acts_for_exec_only_at_its_object(host):
     program = (
         "import os; from konductor_core import Konductor; k = Konductor();"
@@ -62,7 +56,6 @@ def test_the_library_acts_for_exec_only_at_its_object(host):
     assert host.ok("--run", "night", "once", "run", "o", "--", sys.executable, "-c", program).out == "[True, False]\n"
 
 
-@pytest.mark.extended
 def test_a_handle_that_acquires_does_not_release_the_lease_of_exec(host):
     host.k.semaphore("s").define(2)
     program = (

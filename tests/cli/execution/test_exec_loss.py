@@ -81,7 +81,6 @@ def test_with_redis_away_the_command_is_ended_and_killed(s: Cli, own: Server) ->
     assert "cannot be renewed in time" in ended.err
 
 
-@pytest.mark.extended
 def test_an_outage_that_is_shorter_does_no_harm(s: Cli, own: Server) -> None:
     log = s.cwd / "log"
     running = s.start(*HOLD, "--grace", "50ms", *witness(log))  # most of the TTL is left for the outage
@@ -150,7 +149,6 @@ def test_with_koncli_killed_and_the_guardian_stopped_the_command_still_ends(s: C
     until(lambda: all(gone(pid) for pid in pids), "all are gone")
 
 
-@pytest.mark.extended
 def test_a_stopped_command_is_killed_without_running_again(s: Cli, own: Server) -> None:
     """Without a terminal koncli renews for a stopped command; when it cannot, the command never runs again."""
     running, log, pids = hold(s, "ignore")
@@ -175,7 +173,6 @@ def test_a_loss_that_is_noticed_only_at_the_release_is_reported(s: Cli) -> None:
     )
 
 
-@pytest.mark.extended
 def test_a_redis_that_never_answers_the_release_does_not_change_the_exit_code(s: Cli, own: Server) -> None:
     s.k.semaphore("s").define(1, ttl="1h")
     s.env["KONDUCTOR_SOCKET_TIMEOUT"] = "1h"

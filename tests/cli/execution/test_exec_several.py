@@ -110,7 +110,6 @@ def test_the_command_ends_with_the_first_lease_that_is_lost(objects: Cli) -> Non
     assert held(objects) == [False] * 4
 
 
-@pytest.mark.extended
 def test_the_shortest_lease_decides_when_the_command_is_killed(objects: Cli, own: Server) -> None:
     log = objects.cwd / "log"
     running = objects.start(*HOLD, *witness(log, "ignore"))

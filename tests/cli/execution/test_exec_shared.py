@@ -64,7 +64,6 @@ def script(text, log, *ways):
         pytest.param("{} & wait", ["ignore"], ["--ttl", "3s"], id="in the background, deaf, default grace"),
     ],
 )
-@pytest.mark.extended(after=1)
 def test_replace_ends_all_processes_before_the_newer_command_starts(cli, tmp_path, text, ways, options):
     cli.ok("mutex", "create", "m", "--on-conflict", "Replace")
     log = tmp_path / "w"
@@ -77,7 +76,6 @@ def test_replace_ends_all_processes_before_the_newer_command_starts(cli, tmp_pat
 
 
 @pytest.mark.parametrize("options", [(), ("--grace", "1m")])
-@pytest.mark.extended(after=1)
 def test_a_replaced_command_cleans_up_with_the_help_of_its_children(cli, options):
     cli.ok("mutex", "create", "m", "--on-conflict", "Replace")
     program = (
@@ -92,7 +90,6 @@ def test_a_replaced_command_cleans_up_with_the_help_of_its_children(cli, options
     assert (ended.code, ended.out.splitlines()[-1]) == (7, "rolled back")
 
 
-@pytest.mark.extended
 def test_replace_kills_a_child_whose_first_thread_has_ended(cli, tmp_path):
     cli.ok("mutex", "create", "m", "--on-conflict", "Replace")
     program = (
@@ -108,7 +105,6 @@ def test_replace_kills_a_child_whose_first_thread_has_ended(cli, tmp_path):
 
 
 @pytest.mark.parametrize("send", [os.kill, os.killpg])
-@pytest.mark.extended(after=1)
 def test_a_command_that_exits_after_term_leaves_no_process(cli, tmp_path, send):
     cli.ok("mutex", "create", "m")
     log = tmp_path / "w"

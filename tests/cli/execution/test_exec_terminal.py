@@ -144,7 +144,6 @@ def test_others_in_the_pipeline_may_use_the_terminal(shell: Shell) -> None:
     shell.expect(PROMPT)
 
 
-@pytest.mark.extended
 def test_an_interactive_shell_may_be_the_command(cli: Cli, shell: Shell) -> None:
     shell.type(f"PS1='inner''> ' {EXEC} -- bash --norc --noprofile --noediting -i\n")
     shell.expect("inner> ")

@@ -20,7 +20,6 @@ def locks(cli: Cli) -> Cli:
 
 
 @pytest.mark.parametrize("kind", ["lease", "mutex", "rwmutex"])
-@pytest.mark.extended(after=1)
 def test_create_takes_a_ttl_and_labels(cli: Cli, kind: str) -> None:
     create = (kind, "create", "x", "-l", "stage=load")
     assert cli.ok(*create).out == f"{kind}/x created\n"

@@ -42,7 +42,6 @@ def test_changes_appear_at_once(cli: Cli, shell: Shell) -> None:
 
 
 @pytest.mark.parametrize("how,code", [("q", 0), ("ctrl-c", 130), ("term", 143)])
-@pytest.mark.extended(after=1)
 def test_the_terminal_is_given_back_however_it_ends(cli: Cli, shell: Shell, how: str, code: int) -> None:
     before = shell.run("stty -g")
     shell.type("koncli top & echo $! > pid; fg\n" if how == "term" else "koncli top\n")
@@ -89,7 +88,6 @@ def test_a_resized_terminal_is_drawn_anew(cli: Cli, shell: Shell) -> None:
     shell.expect(PROMPT)
 
 
-@pytest.mark.extended
 def test_no_color_means_none(cli: Cli, shell: Shell) -> None:
     colored = rb"\x1b\[[0-9;]*(3[0-7]|9[0-7])[0-9;]*m"
     for flag in ("", " --no-color"):
@@ -109,7 +107,6 @@ def test_without_rich_the_error_names_the_package_to_install(cli: Cli, shell: Sh
     assert shell.code() == 64
 
 
-@pytest.mark.extended
 def test_it_reconnects_after_an_outage_and_shows_the_last_known_state_meanwhile(
     fresh_server: FreshServer, tmp_path: Path
 ) -> None:

@@ -44,7 +44,6 @@ async def test_functions_are_there_again_after_a_restart_without_data(own_server
         await eventually(lambda: libraries(own_server) == {NAME, RESERVE}, "they are loaded again")
 
 
-@pytest.mark.extended
 async def test_those_of_another_release_are_loaded_again_too(own_server: Server) -> None:
     with own_server.client() as client:
         client.function_load(SOURCE.replace(NAME, OTHER))
@@ -81,7 +80,6 @@ async def test_a_full_server_takes_a_new_version_in_place_of_the_reserve(own_ser
             await eventually(lambda: {NAME, OTHER} <= libraries(own_server), "both versions are there")
 
 
-@pytest.mark.extended
 async def test_every_master_of_a_cluster_has_them(fresh_server: FreshServer, tmp_path: Path) -> None:
     fresh_server("valkey")
     with ClusterSet("valkey", tmp_path) as cluster:

@@ -29,7 +29,6 @@ SERVERS = {
 
 
 @pytest.mark.parametrize("options", SERVERS.values(), ids=SERVERS)
-@pytest.mark.extended(after=1)
 async def test_without_administrative_commands_it_connects_pods_and_names_what_is_missing(fresh_server, options):
     server = fresh_server(options=options)
     async with Stage(server.url) as stage, stage.controller(tenancy="shared") as controller:
@@ -46,7 +45,6 @@ async def test_without_administrative_commands_it_connects_pods_and_names_what_i
 
 
 @pytest.mark.parametrize("service", SERVICES)
-@pytest.mark.extended
 async def test_the_doctor_accepts_a_managed_service_and_the_controller_works_there(fresh_server, tmp_path, service):
     server = fresh_server(options=SERVICES[service])
     result, checks = examined(server.url, tmp_path)
@@ -60,7 +58,6 @@ async def test_the_doctor_accepts_a_managed_service_and_the_controller_works_the
             await stage.shown("m", Kind.MUTEX, phase="Locked")
 
 
-@pytest.mark.extended
 def test_the_doctor_refuses_a_service_without_functions(fresh_server, tmp_path):
     result, checks = examined(fresh_server(options=without("fcall fcall_ro function")).url, tmp_path)
     assert (result.code, checks["functions"]["verdict"]) == (6, "fail")

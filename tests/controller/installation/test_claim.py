@@ -36,7 +36,6 @@ async def checks(server, count=3):
 
 
 @pytest.mark.parametrize("left", ["marked", "flushed", "unmarked", "unmarked without records"])
-@pytest.mark.extended(after=1)
 async def test_a_stranger_changes_nothing_and_the_owner_goes_on(fresh_server, left):
     server = fresh_server()
     async with Stage(server.url) as blue, Stage(server.url) as green:
@@ -94,7 +93,6 @@ async def test_a_refused_controller_does_not_claim_a_redis_that_has_lost_everyth
                     await eventually(lambda: admin.get(keys.INSTALLATION) == blue.installation, "it is marked again")
 
 
-@pytest.mark.extended
 async def test_the_owner_of_a_full_redis_without_a_mark_is_ready(fresh_server):
     server = fresh_server()
     async with Stage(server.url) as stage:

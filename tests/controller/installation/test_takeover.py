@@ -63,7 +63,6 @@ async def swept(controller):
 
 
 @pytest.mark.parametrize("applies", ["later", "before"])
-@pytest.mark.extended(after=1)
 async def test_resources_adopt_the_state_and_the_former_controller_stands_down(fresh_server, applies):
     server = fresh_server()
     async with Stage(server.url) as blue, Stage(server.url) as green, blue.controller() as former:
@@ -111,7 +110,6 @@ async def is_absent(k, kind, name):
     return (kind, name) not in await k.objects()
 
 
-@pytest.mark.extended
 async def test_a_guest_keeps_its_access_whichever_namespace_comes_first(fresh_server):
     server = fresh_server()
     async with Stage(server.url) as blue, Stage(server.url) as green:
@@ -146,7 +144,6 @@ async def test_a_guest_keeps_its_access_whichever_namespace_comes_first(fresh_se
             await lease.release()
 
 
-@pytest.mark.extended
 async def test_what_nobody_adopts_is_listed_and_deleted_on_request_unless_it_is_in_use(fresh_server, tmp_path):
     server = fresh_server()
     async with Stage(server.url) as blue, Stage(server.url) as green:
@@ -194,7 +191,6 @@ async def test_a_leader_that_does_not_stand_down_keeps_redis(fresh_server, monke
         assert (await blue.konductor.mutex("m").status()).owner == f"cr/{blue.api.uid(Kind.MUTEX, 'm')}"
 
 
-@pytest.mark.extended
 async def test_after_an_interrupted_takeover_no_controller_works_until_it_is_repeated(fresh_server):
     server = fresh_server()
     async with Stage(server.url) as blue, Stage(server.url) as green, blue.controller() as former:
@@ -214,7 +210,6 @@ async def test_after_an_interrupted_takeover_no_controller_works_until_it_is_rep
 
 
 @pytest.mark.parametrize("record", ["kept", "lost"])
-@pytest.mark.extended
 async def test_a_reinstall_deletes_nothing_that_is_not_adopted_yet(fresh_server, record):
     server, election = fresh_server(), (Kind.SEMAPHORE, "konductor-controller", "konductor-system")
     async with Stage(server.url) as blue, Stage(server.url) as green:

@@ -39,7 +39,6 @@ async def test_a_gate_that_failed_fails_the_sync(any_server: Server) -> None:
 
 
 @pytest.mark.parametrize("kind", [kind for kind in Kind if kind is not Kind.GATE])
-@pytest.mark.extended(after=1)
 async def test_every_other_kind_is_healthy_once_its_spec_is_in_force(kind: Kind, any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(kind, "x", SPECS.get(kind, {}))

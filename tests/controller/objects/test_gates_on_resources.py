@@ -79,7 +79,6 @@ async def test_status_event_and_explain_say_which_kind_to_list(any_server: Serve
 
 
 @pytest.mark.parametrize("kind", databases.KINDS)
-@pytest.mark.extended(after=1)
 async def test_another_namespace_must_allow_the_gate(any_server: Server, kind: str) -> None:
     async with Stage(any_server.url) as stage:
         databases.install_crd(stage.api)

@@ -40,7 +40,6 @@ async def test_a_resource_shows_its_newest_key_and_lists_the_others(any_server: 
         assert await stage.konductor.objects() == [(B, "nightly")], "keys are no objects of the namespace"
 
 
-@pytest.mark.extended
 async def test_many_keys_cost_no_more_patches_than_one_object(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.api.apply(M, "many", {"keyed": True})
@@ -92,7 +91,6 @@ async def test_listed_keys_are_restored_with_their_holders(any_server: Server, c
             assert await lease.release() == "released"
 
 
-@pytest.mark.extended
 async def test_an_object_with_unlisted_holders_grants_nothing_until_their_leases_have_ended(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:

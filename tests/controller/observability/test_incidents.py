@@ -89,7 +89,6 @@ async def test_the_metrics_show_that_redis_is_nearly_out_of_connections(fresh_se
             await eventually(lambda: metric(controller, name) > 0.8, "most connections are used")
 
 
-@pytest.mark.extended
 async def test_the_metrics_count_the_servers_of_redis(fresh_server):
     master = fresh_server(tcp=True, options={"repl-diskless-sync-delay": "0"})
     replicas = [fresh_server(tcp=True, options={"replicaof": f"127.0.0.1 {master.port}"}) for _ in range(2)]
@@ -160,7 +159,6 @@ async def test_a_pod_that_waits_long_for_a_lock_is_told_its_place(any_server: Se
 
 
 @pytest.mark.parametrize("wanted", ["mutex/stagin", "semaphore/staging", "lease/stagin"])
-@pytest.mark.extended(after=1)
 async def test_a_wrong_name_or_kind_is_not_repaired_by_a_second_lock(any_server, wanted):
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(M, "staging", {})

@@ -229,7 +229,6 @@ async def test_two_active_controllers_count_a_pod_once_even_if_it_opened_a_cycle
 
 
 @pytest.mark.parametrize("kind, spec", [(B, {"expected": 2}), (Kind.WAITGROUP, {})])
-@pytest.mark.extended(after=1)
 async def test_an_arrival_for_a_pod_waits_for_the_replicas(fresh_server, kind, spec):
     master, replica = fresh_server(tcp=True, options={"repl-diskless-sync-delay": "0"}), fresh_server()
     with replica.client() as client:

@@ -38,7 +38,6 @@ def _frequent_sweeps(monkeypatch):
 
 
 @pytest.mark.parametrize("labelled", [True, False])
-@pytest.mark.extended(after=1)
 async def test_of_pods_with_one_name_only_the_one_that_ends_loses_its_lease(server, labelled):
     async with Stage(server.url) as stage, stage.controller():
         await warehouse(stage)
@@ -55,7 +54,6 @@ async def test_of_pods_with_one_name_only_the_one_that_ends_loses_its_lease(serv
 
 
 @pytest.mark.parametrize("labelled", [True, False])
-@pytest.mark.extended(after=1)
 async def test_a_guest_with_a_client_that_names_no_namespace_is_found_by_its_uid(any_server, labelled):
     async with Stage(any_server.url) as stage, stage.controller():
         await warehouse(stage, permits=2)
@@ -139,7 +137,6 @@ async def test_an_unscheduled_guest_waits_in_its_own_namespace(any_server):
         await until_shown(stage, "@etl/a")
 
 
-@pytest.mark.extended
 async def test_the_controller_asks_for_no_pod_that_is_not_invited(any_server):
     async with Stage(any_server.url) as stage, stage.controller():
         await warehouse(stage, None)

@@ -37,7 +37,6 @@ async def test_each_member_is_reclaimed_when_its_pod_has_ended(any_server):
         ("DELETE", None),
     ],
 )
-@pytest.mark.extended(after=1)
 async def test_a_job_keeps_its_lease_between_pods_until_it_makes_no_more(any_server, method, change):
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.mutex("m").define()
@@ -69,7 +68,6 @@ async def test_the_next_controller_renews_a_hold_and_ends_it_when_its_barrier_op
             await holding(stage, {})
 
 
-@pytest.mark.extended
 async def test_a_hold_in_the_name_of_an_uninvited_namespace_is_given_up(any_server):
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.mutex("m").define()
@@ -101,7 +99,6 @@ async def test_replace_deletes_a_pod_that_holds_by_its_annotation(any_server, an
         assert (STOPPED in str(marks)) == bool(annotations)
 
 
-@pytest.mark.extended
 async def test_an_unscheduled_pod_that_loses_is_scheduled_so_that_it_can_exit_with_7(any_server):
     def is_gated(name):
         return bool(stage.api.get_object(PODS, "etl", name)["spec"]["schedulingGates"])

@@ -134,7 +134,6 @@ async def test_an_arrival_that_is_written_after_its_job_was_created_again_is_wit
         await eventually(is_withdrawn, "the work is being done again")
 
 
-@pytest.mark.extended
 async def test_work_of_a_pool_that_has_ended_after_a_new_jobs_creation_is_not_withdrawn(any_server):
     async def create(name, seconds_ago):
         created = {"creationTimestamp": rfc3339(now_ms - seconds_ago * 1_000)}

@@ -20,7 +20,6 @@ from tests.controller.stage import Stage, eventually
         ("signal", "Always", True),
     ],
 )
-@pytest.mark.extended(after=1)
 async def test_a_reported_loss_deletes_the_pod_unless_it_may_go_on_or_the_signal_ends_it(
     server, on_lost, policy, is_deleted
 ):
@@ -48,7 +47,6 @@ async def test_a_pod_that_is_deleted_for_its_loss_is_marked_so_that_it_does_not_
 
 @pytest.mark.parametrize("end", ["expiry", "force", "reset", "deletion"])
 @pytest.mark.parametrize("on_lost", ["delete-pod", "signal"])
-@pytest.mark.extended(after=1)
 async def test_a_pod_whose_keeper_is_down_is_deleted_when_its_lease_ends(server, on_lost, end):
     async with Stage(server.url) as stage, stage.controller():
         semaphore = stage.konductor.semaphore("s")
@@ -66,7 +64,6 @@ async def test_a_pod_whose_keeper_is_down_is_deleted_when_its_lease_ends(server,
         await eventually(lambda: not exists(stage), "the pod is deleted")
 
 
-@pytest.mark.extended
 async def test_the_expiry_of_a_keys_lease_concerns_only_the_pod_of_that_key(server):
     async with Stage(server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1, keyed=True)
@@ -77,7 +74,6 @@ async def test_the_expiry_of_a_keys_lease_concerns_only_the_pod_of_that_key(serv
         assert exists(stage, "second")
 
 
-@pytest.mark.extended
 async def test_a_pod_is_deleted_if_its_keeper_dies_after_the_loss(server):
     async with Stage(server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -101,7 +97,6 @@ async def test_a_pod_that_goes_on_without_its_lease_is_counted_until_it_ends(ser
 
 
 @pytest.mark.parametrize("what", ["released", "of its program", "before its start", "of its predecessor"])
-@pytest.mark.extended
 async def test_other_ends_of_leases_are_no_losses(server, what):
     async with Stage(server.url) as stage, stage.controller():
         semaphore = stage.konductor.semaphore("s")

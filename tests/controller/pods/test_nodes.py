@@ -92,7 +92,6 @@ async def test_a_scheduled_pod_that_its_node_does_not_start_gives_its_permits_ba
         assert await holders(stage) == ["b"]
 
 
-@pytest.mark.extended
 async def test_a_scheduled_pod_keeps_its_permits_while_it_pulls_or_runs_an_init_container(server):
     async with Stage(server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(3)

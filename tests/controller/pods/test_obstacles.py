@@ -52,7 +52,6 @@ async def test_explain_names_the_reason_for_which_a_holder_cannot_start(any_serv
 
 
 @pytest.mark.parametrize("other", ["waits", "is refused"])
-@pytest.mark.extended(after=1)
 async def test_a_pod_that_cannot_start_is_deleted_once_others_need_its_permits(server, other):
     async with Stage(server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(3)

@@ -6,8 +6,6 @@ import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-import pytest
-
 from konductor_core.controller.pods import pod_permits
 from konductor_core.flows.acquisition import parked
 from konductor_core.values.identity import Kind
@@ -16,6 +14,8 @@ from tests.controller.pods.gated import GATE, gated, holders, is_gated, schedule
 from tests.controller.stage import Stage, eventually
 
 if TYPE_CHECKING:
+    import pytest
+
     from tests.support.servers import Server
 
 
@@ -42,7 +42,6 @@ async def test_pods_are_scheduled_one_after_the_other_as_permits_become_free(any
         assert b"konductor_unscheduled_pods 0.0" in controller.metrics_text()
 
 
-@pytest.mark.extended
 async def test_pods_and_other_waiters_are_served_in_one_order(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -60,7 +59,6 @@ async def test_pods_and_other_waiters_are_served_in_one_order(any_server: Server
         await eventually(lambda: not is_gated(stage, "b"), "the second pod is scheduled")
 
 
-@pytest.mark.extended
 async def test_a_pod_waits_first_and_then_acquires(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -75,7 +73,6 @@ async def test_a_pod_waits_first_and_then_acquires(any_server: Server) -> None:
         await eventually(lambda: not is_gated(stage, "p"), "the pod is scheduled")
 
 
-@pytest.mark.extended
 async def test_a_deleted_pod_gives_back_its_place_or_its_permits(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -111,7 +108,6 @@ async def test_a_successor_keeps_places_and_permits_at_every_step(any_server: Se
             await eventually(lambda: not is_gated(stage, "c"), "the last pod is scheduled")
 
 
-@pytest.mark.extended
 async def test_a_grant_is_renewed_until_the_pod_has_continued_it(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -132,7 +128,6 @@ async def test_a_grant_is_renewed_until_the_pod_has_continued_it(
         assert standing.state == "absent"
 
 
-@pytest.mark.extended
 async def test_a_pod_that_fits_nowhere_gives_its_permits_back(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -150,7 +145,6 @@ async def test_a_pod_that_fits_nowhere_gives_its_permits_back(
         assert "holds semaphore/s and is not scheduled: after 10m the permits go to others" in texts["NotScheduled"]
 
 
-@pytest.mark.extended
 async def test_a_refused_or_late_request_is_reported_on_the_pod(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -164,7 +158,6 @@ async def test_a_refused_or_late_request_is_reported_on_the_pod(any_server: Serv
         assert late["message"] == "has waited 0s for semaphore/s, and waits on"
 
 
-@pytest.mark.extended
 async def test_pods_ask_again_after_redis_has_lost_everything(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -177,7 +170,6 @@ async def test_pods_ask_again_after_redis_has_lost_everything(any_server: Server
         await eventually(lambda: not is_gated(stage, "a"), "the pod is scheduled", 40)
 
 
-@pytest.mark.extended
 async def test_any_number_of_pods_costs_one_connection(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.konductor.semaphore("s").define(1)
@@ -203,7 +195,6 @@ async def connections(_stage: Stage, server: Server) -> list[Any]:
         return list(client.client_list())
 
 
-@pytest.mark.extended
 async def test_an_object_of_any_kind_can_be_acquired_with_others(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(2)
@@ -223,7 +214,6 @@ async def test_an_object_of_any_kind_can_be_acquired_with_others(any_server: Ser
         assert await holders(stage) == ["p"]
 
 
-@pytest.mark.extended
 async def test_a_pod_asks_only_when_no_other_scheduling_gate_holds_it_back(any_server):
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)

@@ -57,7 +57,6 @@ async def test_the_leases_of_an_ended_pod_are_released(phase: str, server: Serve
         await stage.shown("s", S, inUse=1)
 
 
-@pytest.mark.extended
 async def test_the_leases_of_a_deleted_pod_are_released(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(2)
@@ -94,7 +93,6 @@ async def test_leases_of_pods_that_ended_while_no_controller_ran_are_released_at
 @pytest.mark.parametrize(
     "metadata", [{}, {"labels": {}}, {"deletionTimestamp": "2026-12-14T22:30:00Z", "finalizers": ["example.org/x"]}]
 )
-@pytest.mark.extended
 async def test_a_running_pod_keeps_its_lease_when_those_of_others_are_released(any_server, named, metadata):
     """The pod is watched, has no label, or terminates. Two rounds make sure that its own lease was checked."""
     async with Stage(any_server.url) as stage:
@@ -108,7 +106,6 @@ async def test_a_running_pod_keeps_its_lease_when_those_of_others_are_released(a
             assert await holders(stage) == {"running"}
 
 
-@pytest.mark.extended
 async def test_a_new_pod_of_the_same_name_keeps_its_leases_and_takes_over_shared_ones(any_server: Server) -> None:
     async with Stage(any_server.url) as stage:
         await stage.konductor.semaphore("s").define(5)
@@ -128,7 +125,6 @@ async def holders_without(stage: Stage, holder: str) -> bool:
     return holder not in await holders(stage)
 
 
-@pytest.mark.extended
 async def test_a_late_deletion_event_does_not_affect_a_new_pod_of_the_same_name(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.konductor.semaphore("s").define(5)
@@ -181,7 +177,6 @@ async def test_the_queued_request_of_a_dead_pod_ends(any_server: Server) -> None
         await asyncio.gather(waiting, return_exceptions=True)
 
 
-@pytest.mark.extended
 async def test_leases_are_kept_until_the_api_confirms_that_their_pod_is_gone(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(2)
@@ -204,7 +199,6 @@ async def test_leases_are_kept_until_the_api_confirms_that_their_pod_is_gone(any
         assert len(asked) >= 6
 
 
-@pytest.mark.extended
 async def test_the_api_is_not_asked_about_a_pod_that_it_has_reported_as_ended(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.semaphore("s").define(1)
@@ -221,7 +215,6 @@ def _reads_a_pod(request: kmock.Request) -> bool:
 
 
 @pytest.mark.parametrize("end", ["deleted by force", "failed without its kubelet"])
-@pytest.mark.extended
 async def test_a_pod_keeps_its_leases_until_its_keeper_stops(server, monkeypatch, end):
     monkeypatch.setattr(presence, "PRESENCE_TTL", 2_000)
     async with Stage(server.url) as stage, stage.controller():

@@ -57,7 +57,6 @@ async def test_pods_whose_barrier_opened_while_no_controller_ran_are_scheduled_a
 
 
 @pytest.mark.parametrize("kind", [Kind.BARRIER, Kind.WAITGROUP, Kind.GATE, Kind.ONCE])
-@pytest.mark.extended(after=1)
 async def test_an_unscheduled_pod_counts_as_waiting(any_server: Server, kind: Kind) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(kind, "x", {"expected": 1} if kind is Kind.BARRIER else {})
@@ -94,7 +93,6 @@ async def test_an_unscheduled_pod_that_has_ended_leaves_the_waiters_of_all_its_o
 
 
 @pytest.mark.parametrize("kind", ["waitgroup", "once"])
-@pytest.mark.extended
 async def test_a_pod_waits_unscheduled_for_other_latches_too(any_server: Server, kind: str) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         group, once = stage.konductor.waitgroup("x"), stage.konductor.once("x")
@@ -125,7 +123,6 @@ async def test_a_pod_waits_unscheduled_for_a_gate_that_is_opened_manually(any_se
         await eventually(lambda: gates(stage, "p") == [], "the pod is scheduled")
 
 
-@pytest.mark.extended
 async def test_a_pod_waits_for_a_barrier_that_does_not_exist_yet(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await gated(stage, "p", "b")
@@ -153,7 +150,6 @@ def cycles_noted(controller: Any) -> bool:
     return any(each.cycles for each in controller.scheduling_gates._waiting.values())
 
 
-@pytest.mark.extended
 async def test_a_failed_or_late_wait_is_reported_on_the_pod(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.barrier("failing").define(1, timeout="100ms")
@@ -170,7 +166,6 @@ async def test_a_failed_or_late_wait_is_reported_on_the_pod(any_server: Server) 
         await eventually(lambda: gates(stage, "q") == [], "the pod is scheduled after all")
 
 
-@pytest.mark.extended
 async def test_a_pod_that_changes_during_the_patch_is_still_scheduled(any_server: Server) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.konductor.barrier("b").define(1)

@@ -34,7 +34,6 @@ async def alerts(stage, controller):
 @pytest.mark.parametrize(
     "mark, word", [("Superseded", "Superseded"), ("LeaseLost", "Stopped"), ("MaxHoldExceeded", "Stopped")]
 )
-@pytest.mark.extended(after=1)
 async def test_a_stopped_job_whose_pod_is_gone_opens_no_gate_under_any_controller(any_server, mark, word):
     async def fails(gate):
         await stage.api.apply(Kind.GATE, gate, {"conditions": [{"type": "Job", "name": "v1"}]})

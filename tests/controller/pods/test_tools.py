@@ -73,7 +73,6 @@ async def test_a_task_that_is_deleted_while_unscheduled_is_reported(server):
 
 
 @pytest.mark.parametrize("spec", [{"completions": 1}, indexed(2), {"completions": 2}])
-@pytest.mark.extended(after=1)
 async def test_explain_names_the_suspended_job_of_a_run_until_it_is_resumed(server, spec):
     async with Stage(server.url) as stage, stage.controller():
         await stage.konductor.barrier("b").define(spec["completions"], keyed=True)

@@ -17,7 +17,6 @@ async def waiter(stage, condition):
     await pods.new(stage, "web", "Pending", metadata=metadata, spec={"schedulingGates": [{"name": SCHEDULING_GATE}]})
 
 
-@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("kind, condition", [("Service", "service/db"), ("Database", "database.example.org/db")])
 async def test_a_watched_change_starts_the_pod_and_ends_the_watch(any_server, kind, condition):
     async with Stage(any_server.url) as stage, stage.controller(gate_kinds=LISTED) as controller:
@@ -32,7 +31,6 @@ async def test_a_watched_change_starts_the_pod_and_ends_the_watch(any_server, ki
         await eventually(lambda: not controller.view.workloads.items, "nothing is watched")
 
 
-@pytest.mark.extended
 async def test_a_long_wait_for_a_missing_job_has_an_event_and_a_metric(any_server, monkeypatch):
     monkeypatch.setattr(long_waits, "INTERVAL", 0.1)
     monkeypatch.setattr(long_waits, "LONG", 0)
@@ -42,7 +40,6 @@ async def test_a_long_wait_for_a_missing_job_has_an_event_and_a_metric(any_serve
         assert [*controller.stalls.undefined()] == [ObjectRef("Job", "etl", "migrate")]
 
 
-@pytest.mark.extended
 async def test_a_pod_with_only_a_run_gets_the_secret_that_it_needs_to_start(any_server):
     async with Stage(any_server.url) as stage, stage.controller():
         await pods.new(stage, "migrate", "Pending", metadata={"annotations": {"konductor.io/run": "v1"}})

@@ -36,7 +36,6 @@ async def test_users_of_the_administrator_stay_as_they_are_and_their_namespaces_
         assert rules(admin, "konductor-etl", "konductor-ci", "konductor-web") == theirs
 
 
-@pytest.mark.extended
 async def test_clusters_in_two_databases_keep_their_logins_also_when_redis_loses_its_users(fresh_server):
     server = fresh_server(tcp=True)
     other = server.tcp_url.removesuffix("/0") + "/1"

@@ -112,7 +112,6 @@ async def test_an_invitation_during_a_check_gives_no_access_before_the_functions
 
 @pytest.mark.parametrize("key", [None, "orders"])
 @pytest.mark.parametrize("left", ["team-b", None])
-@pytest.mark.extended(after=1)
 async def test_after_a_withdrawal_holders_finish_and_nothing_new_begins(guarded, left, key):
     async with Stage(guarded.url) as stage, stage.controller():
         await warehouse(stage, keyed=bool(key))
@@ -133,7 +132,6 @@ async def test_after_a_withdrawal_holders_finish_and_nothing_new_begins(guarded,
         assert reaches(url, "etl")
 
 
-@pytest.mark.extended
 async def test_holders_without_an_invitation_outlast_the_controller_and_the_data_of_redis(guarded):
     async with Stage(guarded.url) as stage:
         async with stage.controller():

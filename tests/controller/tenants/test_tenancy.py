@@ -167,7 +167,6 @@ async def test_replicas_have_the_users_too(fresh_server: FreshServer) -> None:
             await eventually(lambda: rights(one) == rights(two) != set(), "the replica has the same user")
 
 
-@pytest.mark.extended
 async def test_every_server_of_a_cluster_has_the_users(fresh_server: FreshServer) -> None:
     server = fresh_server(tcp=True, options={"cluster-enabled": "yes", "cluster-port": str(free_port())})
     with server.client(decode_responses=True) as admin:
@@ -194,7 +193,6 @@ async def test_creating_a_user_again_keeps_its_connections(guarded: Server) -> N
             assert message["data"] == "barrier/b"
 
 
-@pytest.mark.extended
 async def test_waits_survive_the_loss_of_all_data_and_users(guarded: Server) -> None:
     async with Stage(guarded.url) as stage, stage.controller():
         await stage.api.apply(Kind.BARRIER, "b", {"expected": 1})
@@ -219,7 +217,6 @@ async def take(k: AsyncKonductor) -> None:
     await (await k.semaphore("s").acquire(holder="waiting")).release()
 
 
-@pytest.mark.extended
 async def test_script_rights_stay_until_the_administrator_ends_them_or_gives_them_back(guarded):
     async def granted(choice):
         async with stage.controller(script_rights=ScriptRights.parse(choice)) as controller:

@@ -116,7 +116,6 @@ async def test_the_next_attempt_comes_after_retry_after(status):
 
 
 @pytest.mark.parametrize("text", ["<html>Please log in</html>", "[]", "{}", ""])
-@pytest.mark.extended(after=1)
 @pytest.mark.server
 async def test_a_reply_that_is_no_list_is_not_taken_for_an_empty_one(text):
     async with client_of(lambda _: web.Response(text=text)) as client:

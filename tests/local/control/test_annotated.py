@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 __all__ = ["k"]
 
 
-@pytest.mark.extended
 def test_the_annotated_pipeline_runs_in_the_right_order(local: Local, k: Konductor, tmp_path: Path) -> None:
     waiters = ("extract-complete", None, 3), ("transform-complete", None, 2)
     delay = after_waiters(tmp_path, PIPELINES / "etl-pipeline/bin/extract-data", *waiters)
@@ -40,7 +39,6 @@ def test_the_annotated_pipeline_runs_in_the_right_order(local: Local, k: Konduct
     assert re.fullmatch(r"transform-.* waited \w+ for barrier/extract-complete, until extract-\w+ arrived", transformed)
 
 
-@pytest.mark.extended
 def test_the_batches_never_hold_more_than_there_are(local: Local, k: Konductor) -> None:
     done = run_on(k, local, str(PIPELINES / "batch-processing"))
     assert done.returncode == 0, done
@@ -56,7 +54,6 @@ def test_the_batches_never_hold_more_than_there_are(local: Local, k: Konductor) 
     assert "20 batches, 33,202 rows, 20 tokens" in done.stdout
 
 
-@pytest.mark.extended
 def test_pods_that_would_acquire_unscheduled_take_turns_in_the_same_queue(local: Local, k: Konductor) -> None:
     done = run_on(k, local, str(PIPELINES / "gpu-jobs"))
     assert done.returncode == 0, done
@@ -68,7 +65,6 @@ def test_pods_that_would_acquire_unscheduled_take_turns_in_the_same_queue(local:
     assert done.stdout.count("is trained") == 12
 
 
-@pytest.mark.extended
 def test_a_pod_reads_its_grant_while_the_keeper_holds_it(local: Local, mounts: tuple[str, ...]) -> None:
     grants = "/var/run/konductor/grants/semaphore-s"
     script = (
@@ -93,7 +89,6 @@ def test_the_api_is_served_to_the_pod_on_its_socket(local: Local) -> None:
     assert (result.code, result.said()) == (0, ["200"])
 
 
-@pytest.mark.extended
 def test_an_acquire_that_times_out_fails_the_pod(local: Local) -> None:
     holder = annotated(job("first", "sleep 60"), acquire_semaphore="s")
     late = annotated(job("second", "true", job={"backoffLimit": 0}), acquire_semaphore="s", acquire_timeout="2s")
@@ -107,7 +102,6 @@ def test_an_acquire_that_times_out_fails_the_pod(local: Local) -> None:
     assert any("FAILED job/second" in line and "konductor-acquire: exit code 3" in line for line in result.lines)
 
 
-@pytest.mark.extended
 def test_a_pod_arrives_when_it_ends_once_for_each_index(local: Local, k: Konductor) -> None:
     indexed = annotated(
         job("many", "true", job={"completions": 2, "completionMode": "Indexed", "parallelism": 2}), arrive_barrier="b"
@@ -131,7 +125,6 @@ def test_a_pod_arrives_when_it_ends_once_for_each_index(local: Local, k: Konduct
     assert k.barrier("c").status().arrived == 0
 
 
-@pytest.mark.extended
 def test_a_pod_arrives_when_its_main_container_has_succeeded(local: Local) -> None:
     task = annotated(bare_pod("task", "true"), arrive_barrier="b", main_container="main")
     (main,) = task["spec"]["containers"]
@@ -152,7 +145,6 @@ def test_a_scheduling_gate_holds_a_pod_back_until_its_barrier_opens(local: Local
     assert "began" in result.said()
 
 
-@pytest.mark.extended
 def test_a_pod_whose_barrier_fails_is_never_scheduled(local: Local) -> None:
     gated = annotated(bare_pod("never", "echo began"), wait_barrier="b", wait_mode="schedule")
     result = local.run(konductor("Barrier", "b", expected=1, timeout="300ms"), gated)
@@ -161,7 +153,6 @@ def test_a_pod_whose_barrier_fails_is_never_scheduled(local: Local) -> None:
     assert result.said() == []
 
 
-@pytest.mark.extended
 def test_a_pod_that_lost_its_lease_is_deleted_or_signalled_as_on_lost_says(local: Local) -> None:
     lose = "koncli semaphore force-release s $HOSTNAME"
     told = bare_pod("told", f"trap 'echo told; exit 0' TERM; {lose}; while :; do sleep 0.1; done")
@@ -182,7 +173,6 @@ def test_a_pod_that_lost_its_lease_is_deleted_or_signalled_as_on_lost_says(local
 @pytest.mark.parametrize(
     "probe,code", [({"exec": {"command": ["test", "-e", "/run-it/up"]}}, 0), ({"exec": {"command": ["false"]}}, 3)]
 )
-@pytest.mark.extended
 def test_the_containers_after_a_sidecar_wait_for_its_startup_probe(local: Local, probe: Any, code: int) -> None:
     mount = [{"name": "shared", "mountPath": "/run-it"}]
     sidecar = container(
@@ -199,7 +189,6 @@ def test_the_containers_after_a_sidecar_wait_for_its_startup_probe(local: Local,
     assert (result.code, result.said()) == (code, ["up"] if code == 0 else [])
 
 
-@pytest.mark.extended
 def test_a_signalled_pod_is_deleted_if_its_container_would_be_restarted(local):
     again = bare_pod("again", "koncli semaphore force-release s $HOSTNAME; sleep 60")
     again["spec"] |= {"restartPolicy": "OnFailure", "securityContext": {"runAsUser": 1000}}

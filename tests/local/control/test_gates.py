@@ -19,7 +19,6 @@ def gate(name: str, *conditions: tuple[Any, ...], **spec: Any) -> Manifest:
     return konductor("Gate", name, conditions=[dict(zip(fields, each, strict=False)) for each in conditions], **spec)
 
 
-@pytest.mark.extended
 def test_a_gate_opens_when_its_conditions_on_workloads_and_objects_hold(local: Local) -> None:
     wait = "koncli semaphore status slots -o name && koncli barrier arrive loaded a"
     done = local.run(
@@ -49,7 +48,6 @@ def test_a_gate_fails_when_an_object_of_its_conditions_has_failed(local: Local) 
     assert "ended with 6" in done.said()
 
 
-@pytest.mark.extended
 def test_a_gate_can_be_opened_manually_in_a_run(local: Local) -> None:
     done = local.run(
         gate("release"),
@@ -60,7 +58,6 @@ def test_a_gate_can_be_opened_manually_in_a_run(local: Local) -> None:
     assert done.said().count("released") == 1
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kind", ["StatefulSet", "DaemonSet"])
 def test_a_gate_waits_for_a_server_and_its_service(local: Local, kind: str) -> None:
     done = local.run(
@@ -73,7 +70,6 @@ def test_a_gate_waits_for_a_server_and_its_service(local: Local, kind: str) -> N
     assert "gate/db is open" in done.out
 
 
-@pytest.mark.extended
 def test_a_run_says_that_it_cannot_judge_a_further_kind(local: Local) -> None:
     done = local.run(
         konductor("Gate", "db", conditions=[{"apiVersion": "example.org/v1", "kind": "Database", "name": "db"}]),

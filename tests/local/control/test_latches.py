@@ -33,7 +33,6 @@ def test_pods_wait_for_a_once_and_are_done_in_a_wait_group(local: Local) -> None
     assert said.index("waitgroup/parts is done: 2 added, none left") < said.index("] waitgroup/parts\n")
 
 
-@pytest.mark.extended
 def test_a_wait_names_the_job_that_is_missing(local: Local) -> None:
     meanwhile = "until koncli barrier status ready -o json | grep '\"waiting\": 1'; do sleep 0.1; done"
     done = local.run(

@@ -42,7 +42,6 @@ def test_replicas_migrate_in_turn_and_then_run_together(local, mounts):
     assert first < second
 
 
-@pytest.mark.extended
 def test_a_crashing_migration_gives_way_after_its_start_timeout(local):
     only_first_pod_fails = f"cd {local.folder}; test -e first || echo $HOSTNAME > first; ! grep -q $HOSTNAME first"
     result = local.run(konductor("Mutex", "m"), shop(only_first_pod_fails, start_timeout="1s"))
@@ -51,7 +50,6 @@ def test_a_crashing_migration_gives_way_after_its_start_timeout(local):
     assert "still held" not in result.out
 
 
-@pytest.mark.extended
 def test_a_migration_that_ignores_term_keeps_its_lock_until_it_ends(local):
     until_term = "trap 'told=1' TERM; echo migrating; until [ $told ]; do sleep 0.1; done"
     running = local.start(konductor("Mutex", "m"), shop(f"{until_term}; koncli mutex status m", replicas=1))

@@ -1,7 +1,5 @@
 """A local run counts participants by the rules of a cluster."""
 
-import pytest
-
 from tests.local.running import job, konductor
 
 INDEXED = {"completions": 2, "parallelism": 2, "completionMode": "Indexed", "backoffLimitPerIndex": 0}
@@ -13,7 +11,6 @@ def annotated(manifest, **annotations):
     return manifest
 
 
-@pytest.mark.extended
 def test_each_index_has_its_own_key_and_arrival_id(local):
     lock = "m/$(annotation:batch.kubernetes.io/job-completion-index)"
     shards = annotated(job("sync", "echo $KONDUCTOR_ARRIVAL_ID", job=INDEXED), acquire_mutex=lock)
@@ -22,7 +19,6 @@ def test_each_index_has_its_own_key_and_arrival_id(local):
     assert sorted(line.split()[1] for line in result.said("konductor-acquire")) == ["mutex/m/0", "mutex/m/1"]
 
 
-@pytest.mark.extended
 def test_jobs_with_one_arrival_id_count_once(local):
     tries = (annotated(job(name, "true"), arrive_barrier="b", arrival_id="task") for name in ("one", "two"))
     result = local.run(konductor("Barrier", "b", expected=2), *tries)

@@ -1,12 +1,9 @@
 """Paused slots in a local run."""
 
-import pytest
-
 from tests.local.control.annotated import annotated
 from tests.local.running import job, konductor
 
 
-@pytest.mark.extended
 def test_a_later_job_does_not_get_the_slot_that_a_holder_has_paused(local):
     pause = """koncli exec --semaphore dbs -- sh -c 'koncli semaphore pause dbs --slot "$KONDUCTOR_SLOT"'"""
     use = "koncli exec --semaphore dbs -- printenv KONDUCTOR_SLOT"

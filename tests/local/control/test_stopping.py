@@ -67,7 +67,6 @@ def test_a_sidecar_that_is_killed_after_the_app_is_not_reported_as_the_cause(tmp
     assert Attempt.of(pod_body(pod)).why == "container main exited with code 1"
 
 
-@pytest.mark.extended
 def test_a_pod_that_cannot_start_gives_way_after_its_start_timeout(local):
     absent = {"command": ["/tools/absent"], "volumeMounts": [{"name": "tools", "mountPath": "/tools"}]}
     stuck = job("stuck", "", container=absent, volumes=[{"name": "tools"}], restartPolicy="OnFailure")

@@ -87,7 +87,6 @@ def test_jobs_run_in_the_order_of_their_conditions(local):
     assert "waits for job/load: " in done.out
 
 
-@pytest.mark.extended
 def test_other_waits_follow_in_init_containers(local):
     gang = {"wait_for": "service/db", "wait_barrier": "b", "arrive_barrier": "b", "arrive_on": "start"}
     done = local.run(
@@ -102,7 +101,6 @@ def test_other_waits_follow_in_init_containers(local):
     assert "waits for service/db: NotReady" in done.out
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "name, annotations, args, code, text",
     [

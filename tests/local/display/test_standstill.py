@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-import pytest
-
 from koncli.local.display import standstill
 from konductor_core import AsyncKonductor
 from tests.local.running import job, konductor
 
 if TYPE_CHECKING:
+    import pytest
+
     from tests.local.running import Local
     from tests.support.servers import Server
 
@@ -42,7 +42,6 @@ def test_the_reason_is_printed_once_until_something_changes(
     assert said[1].startswith("  barrier/absent: 1 waiting for ")
 
 
-@pytest.mark.extended
 def test_a_run_that_is_out_of_time_says_what_it_waits_for(local: Local) -> None:
     load = job("load", "echo never")
     load["spec"]["template"]["metadata"] = {"annotations": {"konductor.io/wait-barrier": "extracted"}}

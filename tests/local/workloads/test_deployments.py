@@ -36,7 +36,6 @@ def test_a_run_is_complete_once_its_deployments_are_available_and_its_jobs_have_
     assert "complete: 1 job, 1 deployment, 3 pods" in result.lines[-1]
 
 
-@pytest.mark.extended
 def test_a_job_may_wait_for_a_deployment(local: Local) -> None:
     serve = f"koncli barrier arrive up; {SERVE}"
     client = annotated(job("client", "echo asks"), wait_barrier="up")
@@ -105,7 +104,6 @@ def test_a_container_that_fails_its_liveness_probe_is_restarted(local: Local) ->
     assert any("container main is not alive any more" in line for line in result.lines)
 
 
-@pytest.mark.extended
 def test_a_deleted_pod_is_replaced(local: Local) -> None:
     """A pod that lost its lease is deleted; its replacement acquires the lease."""
     serve = f"koncli barrier arrive serves; koncli barrier arrive replaced; {SERVE}"
