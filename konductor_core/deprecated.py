@@ -19,7 +19,10 @@ _SUBFOLDERS: Final = {
     "controller.datastore": "functions redis_tls redis_users store usage",
     "controller.objects": "gates limits projection reconcile restore sweep",
     "controller.observability": "allowance dependencies events faults monitoring object_metrics stalls",
-    "controller.pods": "long_waits pod_permits pod_watch reclaim scheduling_gates",
+    "controller.pods": "pod_watch",
+    "controller.pods.releasing": "reclaim",
+    "controller.pods.reporting": "long_waits",
+    "controller.pods.waiting": "scheduling_gates",
     "controller.tenants": "disabled_users network quotas tenancy",
     "controller.watches": "access reflector view watching",
     "explain.live": "blockers caps causes chain deadlock explanation graph overview remedies sentences",
@@ -30,7 +33,7 @@ _SUBFOLDERS: Final = {
     "flows.reading": "obstacles scenes snapshots",
     "flows.maintenance": "guests presence pulse restore upkeep",
 }
-"""Folder → its modules that were once in the folder above."""
+"""Folder → its modules that were once in the folder at the top of its path."""
 MOVED: Final = {
     **{
         f"{folder.partition('.')[0]}.{name}": f"{folder}.{name}"
@@ -45,6 +48,7 @@ MOVED: Final = {
     "async_leases": "handles._async.leases",
     "codes": "storage.reply_codes",
     "config": "settings.config",
+    "controller.pod_permits": "controller.pods.waiting.parked_requests",
     "coordination": "pods.coordination",
     "documents": "models.documents",
     "drivers.aio": "drivers._async.driver",
@@ -87,7 +91,8 @@ MOVED: Final = {
 RENAMED: Final = {
     "amounts": {"SHARES": "values.amounts:MODE_PERMITS"},
     "annotations": {"GATES_FROM": "gates.evaluate:GATES_FROM"},
-    "controller.reclaim": {"LostLeases": "controller.pods.lost_leases:LostLeases"},
+    "controller.pod_permits": {"PodPermits": "controller.pods.waiting.parked_requests:ParkedRequests"},
+    "controller.reclaim": {"LostLeases": "controller.pods.holding.lost_leases:LostLeases"},
     "controller.view": {"Key": "values.identity:ObjectRef"},
     "controller.watching": {"RULES": "controller.watches.access:RULES"},
     "durations": {"ARRIVE_PATIENCE": "values.durations:EXIST_TIMEOUT"},

@@ -1,1 +1,1 @@
-"""What the controller does for pods: arrivals, scheduling gates, and leases that they hold or have lost."""
+"""What the controller does for pods, in a folder for each stage of their life. docs/architecture.md has the map."""

@@ -59,7 +59,7 @@ async def test_only_an_invited_guests_pod_is_told_of_its_long_wait(
     any_server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, seconds in (("INTERVAL", 0.2), ("LONG", 0.5)):
-        monkeypatch.setattr(f"konductor_core.controller.pods.long_waits.{name}", seconds)
+        monkeypatch.setattr(f"konductor_core.controller.pods.reporting.long_waits.{name}", seconds)
     async with Stage(any_server.url) as stage:
         await stage.api.apply(Kind.MUTEX, "m", {})
         for holder, namespace in (("hangs", "etl"), ("@stranger/load", "stranger"), ("@team-a/load", "team-a")):

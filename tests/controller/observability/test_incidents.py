@@ -32,7 +32,7 @@ EXTRACTED = "extract-complete"
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, seconds in (("INTERVAL", 0.2), ("LONG", 0.5), ("LONG_IF_UNDEFINED", 0.2)):
-        monkeypatch.setattr(f"konductor_core.controller.pods.long_waits.{name}", seconds)
+        monkeypatch.setattr(f"konductor_core.controller.pods.reporting.long_waits.{name}", seconds)
     monkeypatch.setattr("konductor_core.controller.observability.dependencies.REDIS_INTERVAL", 0.2)
 
 

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from konductor_core.controller.pods.lease_audit import STATUS_DELAY
-from konductor_core.controller.pods.obstacles import stuck_pods
+from konductor_core.controller.pods.holding.lease_audit import STATUS_DELAY
+from konductor_core.controller.pods.stopping import stuck_pods
 from konductor_core.pods.annotations import ACQUIRER, KEEPER, RELEASER
 from tests.controller.rules.replica import M, Replica, _without_sockets  # noqa: F401 - a fixture
 from tests.controller.rules.world import RUNS

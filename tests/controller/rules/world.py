@@ -24,8 +24,8 @@ from konductor_core import Konductor
 from konductor_core.controller.datastore.store import Store, keys_of
 from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.observability.faults import Faults
-from konductor_core.controller.pods.scheduling_gates import SchedulingGates
-from konductor_core.controller.pods.wait_for.conditions import PodConditions
+from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
+from konductor_core.controller.pods.waiting.wait_for.conditions import PodConditions
 from konductor_core.controller.watches.access import RULES
 from konductor_core.controller.watches.nodes import UnreadyNodes
 from konductor_core.controller.watches.view import Namespace, Pod, Resource, View

@@ -1,0 +1,1 @@
+"""Pods that have leases: what keeps a lease alive, restores it, and notices its loss."""

@@ -1,0 +1,1 @@
+"""The release of what ended pods still hold."""

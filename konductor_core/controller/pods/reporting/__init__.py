@@ -1,0 +1,1 @@
+"""Events about pods, and the notes in Redis that `koncli explain` reads."""

@@ -1,0 +1,91 @@
+"""Publishes the obstacles of each namespace for `koncli explain`, and tells pods of a deadlock by a quota."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.controller.pods.reporting.obstacles.refused_jobs import RefusedJobs
+from konductor_core.controller.pods.reporting.obstacles.shortages import Shortages
+from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPods
+from konductor_core.controller.pods.stopping.stuck_pods import StuckPods
+from konductor_core.controller.work_queue import WorkQueue
+from konductor_core.errors import Unavailable
+from konductor_core.explain.live.deadlock import quota_deadlocks
+from konductor_core.explain.live.graph import WaitGraph
+from konductor_core.explain.live.sentences import deadlocked
+from konductor_core.flows.reading import obstacles
+from konductor_core.flows.reading.scenes import read_scene
+from konductor_core.kube_client import ApiUnavailable
+from konductor_core.values.identity import ObjectRef
+
+if TYPE_CHECKING:
+    from konductor_core.controller.datastore.store import Store
+    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.observability.stalls import Stalls
+    from konductor_core.controller.watches.nodes import UnreadyNodes
+    from konductor_core.controller.watches.view import View
+    from konductor_core.flows.reading.obstacles import Obstacle
+    from konductor_core.kube_client import KubernetesClient
+
+__all__ = ["Obstacles"]
+
+INTERVAL: Final = 3.0
+"""Seconds between two checks of a namespace with obstacles."""
+REPEAT: Final = 25.0
+"""Seconds after which unchanged obstacles are published again."""
+
+
+class Obstacles:
+    """Checks the namespaces in which pods cannot start, cannot be created, or have lost their node."""
+
+    def __init__(
+        self, view: View, api: KubernetesClient, store: Store, notices: Notices, stalls: Stalls, *, nodes: UnreadyNodes
+    ) -> None:
+        self._view = view
+        self._store = store
+        self._notices = notices
+        self._queue: WorkQueue[str] = WorkQueue(
+            self._work, workers=2, spacing=0.5, group=str, outages=(Unavailable, ApiUnavailable)
+        )
+        self._pods = StuckPods(view, api, store, notices, self._queue.add)
+        self._jobs = RefusedJobs(api, stalls, self._refused)
+        self._shortages = Shortages(view, api, store, notices, stalls, jobs=self._jobs)
+        self._stranded = StrandedPods(view, nodes, self._queue.add)
+        self._published: dict[str, tuple[list[Obstacle], float]] = {}
+
+    async def run(self) -> None:
+        """Check until cancelled."""
+        for namespace in self._pods.namespaces:
+            self._queue.add(namespace)
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._jobs.run())
+            tasks.create_task(self._queue.run())
+            tasks.create_task(self._shortages.run())
+
+    def _refused(self, namespace: str) -> None:
+        self._queue.add(namespace)
+        self._shortages.queue.add(namespace)
+
+    async def _work(self, namespace: str) -> float | None:
+        found = [*await self._jobs.check(namespace), *await self._pods.check(namespace)]
+        found += self._stranded.check(namespace)
+        before, due = self._published.get(namespace, ([], 0.0))
+        if found != before or (found and due < time.monotonic()):
+            await self._store.run(obstacles.publish(namespace, found))
+            self._published[namespace] = found, time.monotonic() + REPEAT
+            if any(each.is_quota for each in found):
+                await self._report_deadlocks(namespace)
+        if found or self._jobs.concerns(namespace):
+            return INTERVAL
+        self._published.pop(namespace, None)
+        self._queue.forget(namespace)
+        return None
+
+    async def _report_deadlocks(self, namespace: str) -> None:
+        graph = WaitGraph(await self._store.run(read_scene(namespace)))
+        for deadlock in quota_deadlocks(graph, graph.waits()):
+            step = deadlock.steps[0]
+            if pod := self._view.pod(ObjectRef("Pod", namespace, step.wait.pod)):
+                await self._notices.tell(pod.key, pod.uid, "Deadlock", deadlocked(deadlock), identity=step.blocker)

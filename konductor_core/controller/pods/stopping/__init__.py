@@ -1,0 +1,1 @@
+"""When the controller stops a pod: `stopping` acts, and the other modules gather the facts."""

@@ -1,0 +1,119 @@
+"""Stops the pods that `onConflict: Replace` or `maxHold` has asked to stop.
+
+They have their grace period, and keep the lease until they have ended. A pod that is stopped by its deadline is
+deleted after all if the API refuses that deadline, or if no kubelet acts on it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.controller.pods.stopping.stopping import expire_pod, stop_pod
+from konductor_core.controller.work_queue import object_queue
+from konductor_core.flows.reading.obstacles import printable
+from konductor_core.models import PermitStatus
+from konductor_core.pods.annotations import MAX_HOLD_EXCEEDED, SUPERSEDED
+from konductor_core.values.durations import SECOND
+from konductor_core.values.identity import ObjectRef
+from konductor_core.work.decisions import Stop, stop_if_asked
+
+if TYPE_CHECKING:
+    from konductor_core.controller.observability.events import Notices
+    from konductor_core.controller.watches.view import Pod, View
+    from konductor_core.kube_client import KubernetesClient
+    from konductor_core.models.objects import Status
+
+__all__ = ["StopRequests"]
+
+KUBELET_PATIENCE: Final = 60.0
+"""Seconds beyond a pod's grace period in which its kubelet must report that the deadline has ended the pod."""
+
+
+class _Expiry(NamedTuple):
+    """A pod that has got its deadline, and the time of the event loop at which it is deleted if it still runs."""
+
+    uid: str
+    delete_at: float
+
+
+class StopRequests:
+    """`note` must be called with every snapshot."""
+
+    def __init__(self, view: View, api: KubernetesClient, notices: Notices) -> None:
+        self._view = view
+        self._api = api
+        self._notices = notices
+        self._queue = object_queue(self._work, workers=4)
+        self._due: dict[ObjectRef, dict[ObjectRef, PermitStatus]] = {}
+        """The objects that ask each pod to stop."""
+        self._expiries: dict[ObjectRef, _Expiry] = {}
+
+    async def run(self) -> None:
+        """Stop pods until cancelled."""
+        await self._queue.run()
+
+    def note(self, key: ObjectRef, status: Status | None) -> None:
+        """Queue the pods that an object asks to stop."""
+        if not isinstance(status, PermitStatus):
+            return
+        for lease in status.holders:
+            for member in lease.users if lease.superseded_by or lease.overdue_ms else ():
+                pod = ObjectRef("Pod", lease.namespace or key.namespace, member.pod)
+                if member.pod and member.uid:
+                    self._due[pod] = self._due.get(pod, {}) | {key: status}
+                    self._queue.add(pod)
+
+    async def _work(self, key: ObjectRef) -> float | None:
+        """Stop one pod; return the seconds until it must have ended, or None."""
+        asking, pod = self._due.get(key, {}), self._view.pod(key)
+        delay = None
+        if pod and not pod.ended and not pod.deleting:
+            if pod.is_expiring or self._expiry_of(pod):  # the view may lag behind the patch
+                delay = await self._await_expiry(pod)
+            elif stop := self._decide(pod, asking):
+                delay = await self._stop(pod, stop)
+        if self._due.get(key) is asking:
+            del self._due[key]
+        if delay is None:
+            self._expiries.pop(key, None)
+            self._queue.forget(key)
+        return delay
+
+    def _decide(self, pod: Pod, asking: dict[ObjectRef, PermitStatus]) -> Stop | None:
+        for status in asking.values():
+            resource = self._view.resource(status.ref.parent)
+            if resource and (stop := stop_if_asked(pod, status, resource.spec)):
+                return stop
+        return None
+
+    async def _stop(self, pod: Pod, stop: Stop) -> float | None:
+        if not stop.keeps_pod:
+            await self._delete(pod, stop)
+            return None
+        message = f"{printable(stop.cause)}, and being stopped"
+        await self._notices.tell(pod.key, pod.uid, stop.reason, message, identity="stopped")
+        if refusal := await expire_pod(self._api, pod, stop):
+            await self._delete(pod, stop._replace(cause="is refused its activeDeadlineSeconds"), f": {refusal}")
+            return None
+        return await self._await_expiry(pod)
+
+    def _expiry_of(self, pod: Pod) -> _Expiry | None:
+        expiry = self._expiries.get(pod.key)
+        return expiry if expiry and expiry.uid == pod.uid else None
+
+    async def _await_expiry(self, pod: Pod) -> float | None:
+        """Return the seconds that a pod has left to end by its deadline, or delete the pod."""
+        now = asyncio.get_running_loop().time()
+        expiry = self._expiry_of(pod) or _Expiry(pod.uid, now + pod.grace_ms / SECOND + KUBELET_PATIENCE)
+        self._expiries[pod.key] = expiry
+        if now < expiry.delete_at:
+            return expiry.delete_at - now
+        cause = "is still running after its deadline and its grace period"
+        await self._delete(pod, Stop(MAX_HOLD_EXCEEDED, is_marked=True, cause=cause))
+        return None
+
+    async def _delete(self, pod: Pod, stop: Stop, detail: str = "") -> None:
+        message, is_normal = f"{printable(stop.cause)}, and being deleted{detail}", stop.reason == SUPERSEDED
+        await self._notices.tell(pod.key, pod.uid, stop.reason, message, identity="deleted", is_normal=is_normal)
+        await stop_pod(self._api, pod, stop)
