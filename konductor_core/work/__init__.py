@@ -1,1 +1,1 @@
-"""The rules by which pods and Jobs count at barriers and wait groups, in a cluster and in a local run. No I/O."""
+"""The rules of the controller and of local runs. Pure: no Redis, no API and no clock."""

@@ -8,8 +8,8 @@ from konductor_core.controller.objects.projection import project
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.models import Failure
 from konductor_core.storage.keys import ObjectKeys
+from konductor_core.supervision.superseded import with_followers
 from konductor_core.values.identity import Kind
-from konductor_core.work.superseded import with_followers
 from tests.core.work.bodies import CREATED, job
 from tests.core.work.counting import counted
 

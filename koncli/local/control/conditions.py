@@ -9,8 +9,8 @@ from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.gates.wait_for import has_changed, unmet_conditions
+from konductor_core.supervision.condition_keys import resolve_and_create_keys
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.condition_keys import with_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -58,6 +58,8 @@ class PodConditions:
     async def _unmet(self, pod: Pod, facts: RunFacts) -> list[Unmet]:
         namespace, wanted = pod.identity.namespace, pod.spec.coordination
         key = ObjectRef("Pod", namespace, pod.name)
-        conditions = await self._k.driver.run(with_keys(wanted.conditions, key, pod.identity.uid, wanted.run))
+        conditions = await self._k.driver.run(
+            resolve_and_create_keys(wanted.conditions, key, pod.identity.uid, wanted.run)
+        )
         known = await facts.of([reference_of(condition, namespace) for condition in conditions], _UNJUDGED)
         return unmet_conditions(conditions, namespace, wanted.run, known)

@@ -15,8 +15,8 @@ from konductor_core.flows.reading import origins
 from konductor_core.pods.annotations import LEASE_LOST
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
-from konductor_core.work import pods
-from konductor_core.work.decisions import stop_after_loss
+from konductor_core.work.lifecycle import pods
+from konductor_core.work.lifecycle.decisions import stop_after_loss
 from konductor_webhook.injection.containers import VOLUME_NAME
 
 if TYPE_CHECKING:

@@ -11,11 +11,11 @@ from konductor_core.flows.reading import snapshots
 from konductor_core.gates.facts import FACTS, NO_ENDPOINTS, Fact, endpoints_fact, fact_of, service_fact
 from konductor_core.models.gate import STATES
 from konductor_core.storage.keys import ObjectKeys
+from konductor_core.supervision.superseded import workload_fact
 from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.work.attempts import Attempt
-from konductor_core.work.superseded import workload_fact
+from konductor_core.work.arrivals.attempts import Attempt
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -11,9 +11,11 @@ from konductor_core.errors import KonductorError
 from konductor_core.flows import holds
 from konductor_core.flows.reading.snapshots import READERS
 from konductor_core.storage.keys import ObjectKeys
+from konductor_core.supervision import superseded
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.work import decisions, jobs, pods, superseded
+from konductor_core.work.arrivals import jobs
+from konductor_core.work.lifecycle import decisions, pods
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

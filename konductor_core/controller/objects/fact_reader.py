@@ -14,10 +14,10 @@ from konductor_core.gates import evaluate as gates
 from konductor_core.gates.facts import FACTS, Fact, fact_of
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import PREFIX
+from konductor_core.supervision.superseded import workload_fact
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob
-from konductor_core.work.attempts import Attempt
-from konductor_core.work.superseded import workload_fact
+from konductor_core.work.arrivals.attempts import Attempt
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Iterable

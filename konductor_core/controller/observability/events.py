@@ -19,9 +19,9 @@ from konductor_core.controller.observability.allowance import Allowance
 from konductor_core.flows.protocol import objects
 from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, Missing
 from konductor_core.pods.annotations import CONTROLLER
+from konductor_core.supervision.superseded import are_superseded
 from konductor_core.values.durations import MINUTE, rfc3339, to_text
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
-from konductor_core.work.superseded import are_superseded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

@@ -14,8 +14,8 @@ from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.kube_objects import KubeObject, moment_ms
-from konductor_core.work.pods import Pod
-from konductor_core.work.subjects import subject_fact
+from konductor_core.work.conditions.subjects import subject_fact
+from konductor_core.work.lifecycle.pods import Pod
 
 if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact

@@ -9,7 +9,7 @@ from konductor_core.flows.maintenance import upkeep
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp
-from konductor_core.work.attempts import Attempt
+from konductor_core.work.arrivals.attempts import Attempt
 from tests.controller.rules.gated import ON_NODE, is_gated, rival_holds
 from tests.controller.rules.replica import SOON, M, Replica, _without_sockets, lose_data  # noqa: F401 - a fixture
 from tests.controller.rules.world import DELETING, RUNS, START, merged, ref

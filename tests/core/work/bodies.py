@@ -5,8 +5,8 @@ from dataclasses import replace
 from konductor_core.pods.annotations import KEEPER, POOL, STOPPED, WORK
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.kube_objects import JOB_INDEX
-from konductor_core.work.attempts import Attempt
-from konductor_core.work.jobs import Job
+from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.work.arrivals.jobs import Job
 
 CREATED, ENDED, JOB_ENDED, NOW = 1_000, 1_100, 1_200, 2_000
 ARRIVING = {"konductor.io/arrive-barrier": "b"}

@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from konductor_core.pods.annotations import SCHEDULING_GATE
-from konductor_core.work.attempts import Attempt
-from konductor_core.work.roster import Times, roster
-from konductor_core.work.tombstones import Tombstone
+from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.work.arrivals.roster import Times, roster
+from konductor_core.work.arrivals.tombstones import Tombstone
 from tests.core.work.bodies import JOB_ENDED, NOW, asked, at, pod, pod_body
 from tests.support.scenes import barrier, told
 

@@ -41,8 +41,8 @@ from konductor_core.pods.tools import exit_code_warning, has_tool_init, results_
 from konductor_core.pods.variables import Variables
 from konductor_core.values.kube_objects import JOB_INDEX, KubePod
 from konductor_core.values.shapes import items, mapping, named
-from konductor_core.work.attempts import called
-from konductor_core.work.jobs import is_within, ranges_of
+from konductor_core.work.arrivals.attempts import called
+from konductor_core.work.arrivals.jobs import is_within, ranges_of
 from konductor_webhook.injection.checks import (
     check_pod,
     dns_warnings,

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.maintenance.upkeep import Epoch
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.attempts import Attempt
+    from konductor_core.work.arrivals.attempts import Attempt
 
 __all__ = ["Epochs", "Start"]
 

@@ -16,17 +16,17 @@ from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import JOB_UID
-from konductor_core.work import tombstones
-from konductor_core.work.attempts import Attempt
-from konductor_core.work.jobs import Job
-from konductor_core.work.tombstones import LABEL, Tombstone
+from konductor_core.work.arrivals import tombstones
+from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.work.arrivals.jobs import Job
+from konductor_core.work.arrivals.tombstones import LABEL, Tombstone
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.work.attempts import ArrivalTarget
+    from konductor_core.work.arrivals.attempts import ArrivalTarget
 
 __all__ = ["Ledger", "places_of"]
 

@@ -1,12 +1,12 @@
-"""The one place where the controller stops a pod. `work.decisions` decides when."""
+"""The one place where the controller stops a pod. `work.lifecycle` decides when."""
 
 from contextlib import suppress
 
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing
 from konductor_core.pods.annotations import STOPPED
-from konductor_core.work.attempts import PASSED_DEADLINE
-from konductor_core.work.decisions import Stop
-from konductor_core.work.pods import Pod
+from konductor_core.work.arrivals.attempts import PASSED_DEADLINE
+from konductor_core.work.lifecycle.decisions import Stop
+from konductor_core.work.lifecycle.pods import Pod
 
 
 async def stop_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> None:

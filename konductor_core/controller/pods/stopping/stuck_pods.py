@@ -18,7 +18,14 @@ from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.durations import about
 from konductor_core.values.members import MEMBERS_LIMIT
-from konductor_core.work.decisions import FailedStart, follow_start, goes_with, has_never_run, held_by, stop_if_stuck
+from konductor_core.work.lifecycle.decisions import (
+    FailedStart,
+    follow_start,
+    goes_with,
+    has_never_run,
+    held_by,
+    stop_if_stuck,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -16,7 +16,7 @@ from konductor_core.kube_client import ApiError, KubernetesClient, Scope
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.durations import SECOND, about
-from konductor_core.work.decisions import FailedStart, Stop, note_demand
+from konductor_core.work.lifecycle.decisions import FailedStart, Stop, note_demand
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store

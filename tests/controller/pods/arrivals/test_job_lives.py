@@ -81,7 +81,7 @@ async def test_a_barrier_is_open_exactly_when_enough_distinct_participants_have_
     any_server, seed, monkeypatch
 ):
     monkeypatch.setattr("konductor_core.controller.pods.arrivals.counting.LIST_SPACING", 0.05)
-    monkeypatch.setattr("konductor_core.work.outcomes.REPLACEMENT_MS", 0)
+    monkeypatch.setattr("konductor_core.work.arrivals.outcomes.REPLACEMENT_MS", 0)
     dice = random.Random(seed)
     quorum = dice.randint(3, TOTAL)
     async with Stage(any_server.url) as stage, stage.controller() as controller:

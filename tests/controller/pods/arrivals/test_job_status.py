@@ -41,7 +41,7 @@ async def test_a_complete_job_whose_pods_nobody_has_seen_arrives_once(any_server
 
 
 async def test_a_job_that_is_deleted_in_mid_work_fails_its_barrier(any_server, monkeypatch):
-    monkeypatch.setattr("konductor_core.work.outcomes.REPLACEMENT_MS", 0)
+    monkeypatch.setattr("konductor_core.work.arrivals.outcomes.REPLACEMENT_MS", 0)
     async with Stage(any_server.url) as stage, stage.controller():
         await defined(stage, expected=1, onFailure="Fail")
         job = await Job(stage, "j", arrive_barrier="b").create()

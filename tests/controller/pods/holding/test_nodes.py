@@ -8,7 +8,7 @@ import pytest
 from konductor_core.controller.pods.holding import pulse
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod
-from konductor_core.work.pods import Containers
+from konductor_core.work.lifecycle.pods import Containers
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import EVENTS, NODES
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse

@@ -13,7 +13,7 @@ from konductor_core.storage import keys
 from konductor_core.values.holds import job_holder
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JobStamp
-from konductor_core.work.jobs import Job
+from konductor_core.work.arrivals.jobs import Job
 from tests.controller.rules.world import DELETING, merged, ref
 
 pytestmark = pytest.mark.skipping_loop

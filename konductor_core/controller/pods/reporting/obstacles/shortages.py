@@ -23,9 +23,9 @@ from konductor_core.kube_client import ApiUnavailable, Scope
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject, KubePod
-from konductor_core.work.jobs import pod_of
-from konductor_core.work.pods import Pod
-from konductor_core.work.room import has_room
+from konductor_core.work.arrivals.jobs import pod_of
+from konductor_core.work.lifecycle.pods import Pod
+from konductor_core.work.lifecycle.room import has_room
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

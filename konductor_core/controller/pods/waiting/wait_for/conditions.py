@@ -15,7 +15,7 @@ from konductor_core.gates.evaluate import reference_of
 from konductor_core.gates.wait_for import unmet_conditions
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.pods.annotations import Annotation
-from konductor_core.work.condition_keys import with_keys
+from konductor_core.supervision.condition_keys import resolve_and_create_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from konductor_core.gates.wait_for import Unmet
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.pods import Pod
-    from konductor_core.work.revisions import Revision
+    from konductor_core.work.conditions.revisions import Revision
+    from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["PodConditions"]
 
@@ -113,7 +113,7 @@ class PodConditions:
     async def _evaluate(self, pod: Pod, memory: Memory, *, fresh: bool) -> list[Unmet]:
         namespace = pod.key.namespace
         needed = [condition for condition in pod.wanted.conditions if condition not in memory.passed]
-        conditions = await self._store.run(with_keys(needed, pod.key, pod.uid, pod.wanted.run))
+        conditions = await self._store.run(resolve_and_create_keys(needed, pod.key, pod.uid, pod.wanted.run))
         targets = dict.fromkeys(reference_of(condition, namespace) for condition in conditions)
         facts = await self._facts.read(targets, namespace, fresh=fresh)
         again = {reference_of(condition, namespace) for condition in memory.passed_by_others} - facts.keys()

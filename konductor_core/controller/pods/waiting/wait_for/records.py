@@ -17,13 +17,13 @@ from konductor_core.kube_client import Conflict, Scope
 from konductor_core.models.wait_record import KIND, WORKLOAD_LABEL
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.work.revisions import API_VERSIONS, Revision
+from konductor_core.work.conditions.revisions import API_VERSIONS, Revision
 
 if TYPE_CHECKING:
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models import Condition
-    from konductor_core.work.pods import Pod
-    from konductor_core.work.revisions import RevisionRef
+    from konductor_core.work.conditions.revisions import RevisionRef
+    from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["Memory", "recall", "remember"]
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.events import Notices
     from konductor_core.gates.wait_for import Unmet
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.pods import Pod
+    from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["WaitReports"]
 

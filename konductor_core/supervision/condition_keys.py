@@ -20,13 +20,15 @@ if TYPE_CHECKING:
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["with_keys"]
+__all__ = ["resolve_and_create_keys"]
 
 _OURS: Final = frozenset(Kind)
 
 
-def with_keys(conditions: Iterable[Condition], pod: ObjectRef, uid: str, run: str) -> Flow[list[Condition]]:
-    """Return a pod's conditions, with its run as the key of each keyed object that opens."""
+def resolve_and_create_keys(
+    conditions: Iterable[Condition], pod: ObjectRef, uid: str, run: str
+) -> Flow[list[Condition]]:
+    """Return a pod's conditions, with its run as the key of keyed latches. Create the missing keys of gates."""
     keyed = []
     for condition in conditions:
         target = reference_of(condition, pod.namespace)

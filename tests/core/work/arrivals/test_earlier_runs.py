@@ -5,10 +5,10 @@ import pytest
 from konductor_core.models import BarrierSpec
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.kube_objects import KubeJob
-from konductor_core.work.attempts import Attempt
-from konductor_core.work.earlier_runs import barrier_uses, earlier_run_warning
-from konductor_core.work.jobs import pod_of
-from konductor_core.work.schedules import FIRST_CREATED
+from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.work.arrivals.earlier_runs import barrier_uses, earlier_run_warning
+from konductor_core.work.arrivals.jobs import pod_of
+from konductor_core.work.arrivals.schedules import FIRST_CREATED
 
 BEFORE, CREATED, AFTER = 1_000, 2_000, 3_000
 ONE, QUORUM = BarrierSpec(1), BarrierSpec(2, quorum=1)

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from konductor_core.pods.annotations import ACQUIRER
-from konductor_core.work.attempts import Exit
-from konductor_core.work.pods import Pod
-from konductor_core.work.tombstones import MORE, data_of
+from konductor_core.work.arrivals.attempts import Exit
+from konductor_core.work.arrivals.tombstones import MORE, data_of
+from konductor_core.work.lifecycle.pods import Pod
 from tests.core.explain.live.given import OVERTAKEN, failed, record
 from tests.core.work.bodies import CREATED, exited, indexed, job, pod, pod_body
 from tests.core.work.counting import THREE, buried, counted, explained, gated

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from konductor_core.models import PermitStatus
     from konductor_core.values.holds import HoldEnd
-    from konductor_core.work.jobs import Job
-    from konductor_core.work.pods import Pod
+    from konductor_core.work.arrivals.jobs import Job
+    from konductor_core.work.lifecycle.pods import Pod
 
 
 class Stop(NamedTuple):

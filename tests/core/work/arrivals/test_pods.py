@@ -7,7 +7,7 @@ import pytest
 from konductor_core.pods.annotations import POOL, WORK
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.participants import COPY
-from konductor_core.work.attempts import COMMAND_LENGTH, MESSAGE_LENGTH, ArrivalTarget, Attempt, Exit, called
+from konductor_core.work.arrivals.attempts import COMMAND_LENGTH, MESSAGE_LENGTH, ArrivalTarget, Attempt, Exit, called
 from tests.core.work.bodies import CREATED, ENDED, asked, at, exited, pod, pod_body
 
 ON_SUCCESS = (ArrivalTarget("barrier/b", "success"),)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.work.outcomes import Outcome, outcome_of
+from konductor_core.work.arrivals.outcomes import Outcome, outcome_of
 from tests.core.work.bodies import JOB_ENDED, NOW, asked, indexed, job, pod
 
 RUNNING, SUCCEEDED, FAILED = Outcome

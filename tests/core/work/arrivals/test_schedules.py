@@ -4,7 +4,14 @@ from datetime import datetime
 
 import pytest
 
-from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, is_by_hand, scheduled_time, work_of
+from konductor_core.work.arrivals.schedules import (
+    BY_HAND,
+    FIRST_CREATED,
+    SCHEDULED,
+    is_by_hand,
+    scheduled_time,
+    work_of,
+)
 
 STAMP = "2026-12-17T23:30:00+01:00"
 NAME = f"c-{int(datetime.fromisoformat(STAMP).timestamp()) // 60}"

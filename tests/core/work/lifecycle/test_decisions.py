@@ -6,10 +6,10 @@ import pytest
 
 from konductor_core.values.holds import HoldEnd, job_holder
 from konductor_core.values.identity import Kind
-from konductor_core.work import decisions
-from konductor_core.work.decisions import FailedStart, Stop
-from konductor_core.work.jobs import Job
-from konductor_core.work.pods import Containers, Pod
+from konductor_core.work.arrivals.jobs import Job
+from konductor_core.work.lifecycle import decisions
+from konductor_core.work.lifecycle.decisions import FailedStart, Stop
+from konductor_core.work.lifecycle.pods import Containers, Pod
 from tests.support.scenes import lease, mutex, permits
 
 RUNNING = Containers(has_started=True, app_runs=True, keeper_runs=True)

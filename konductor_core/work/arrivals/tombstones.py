@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.pods.annotations import PREFIX
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.work.attempts import ArrivalTarget, Attempt, Exit
-from konductor_core.work.jobs import Job
+from konductor_core.work.arrivals.attempts import ArrivalTarget, Attempt, Exit
+from konductor_core.work.arrivals.jobs import Job
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -13,10 +13,10 @@ from konductor_core.flows.reading.snapshots import glance
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.work.attempts import Attempt
-from konductor_core.work.jobs import Job
-from konductor_core.work.outcomes import fatal_waits, is_job_superseded, real_successes
-from konductor_core.work.subjects import subject_fact
+from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.work.arrivals.jobs import Job
+from konductor_core.work.arrivals.outcomes import fatal_waits, is_job_superseded, real_successes
+from konductor_core.work.conditions.subjects import subject_fact
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence

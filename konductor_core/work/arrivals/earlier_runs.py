@@ -10,14 +10,14 @@ from konductor_core.pods.annotations import Annotation
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import moment_ms
-from konductor_core.work.schedules import FIRST_CREATED, cron_job_of, work_of
+from konductor_core.work.arrivals.schedules import FIRST_CREATED, cron_job_of, work_of
 
 if TYPE_CHECKING:
     from konductor_core.models import BarrierSpec
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.kube_objects import KubeJob
     from konductor_core.values.shapes import Json
-    from konductor_core.work.attempts import Attempt
+    from konductor_core.work.arrivals.attempts import Attempt
 
 __all__ = ["BarrierUse", "barrier_uses", "earlier_run_warning"]
 

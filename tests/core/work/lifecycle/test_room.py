@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.values.kube_objects import KubeObject, KubePod
-from konductor_core.work.room import has_room
+from konductor_core.work.lifecycle.room import has_room
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.models.failures import Failure
 from konductor_core.values.participants import Participant, participant_of
-from konductor_core.work.attempts import UNKNOWN, Exit
-from konductor_core.work.jobs import is_within
+from konductor_core.work.arrivals.attempts import UNKNOWN, Exit
+from konductor_core.work.arrivals.jobs import is_within
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from konductor_core.work.attempts import ArrivalTarget, Attempt
-    from konductor_core.work.jobs import Job
+    from konductor_core.work.arrivals.attempts import ArrivalTarget, Attempt
+    from konductor_core.work.arrivals.jobs import Job
 
 __all__ = ["Entry", "EntryGroup"]
 

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 from konductor_core.pods.annotations import SUPERSEDED
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
-from konductor_core.work.attempts import Attempt, main_phase
+from konductor_core.work.arrivals.attempts import Attempt, main_phase
 
 if TYPE_CHECKING:
     from konductor_core.pods.coordination import Coordination
     from konductor_core.values.origins import Origin
-    from konductor_core.work.lease_use import LeaseUse
+    from konductor_core.work.lifecycle.lease_use import LeaseUse
 
 __all__ = ["with_progress"]
 

@@ -8,10 +8,10 @@ from konductor_core.gates.evaluate import judge
 from konductor_core.gates.facts import job_fact
 from konductor_core.models import Condition, GateSpec
 from konductor_core.pods.annotations import ACQUIRER, STOPPED, SUPERSEDED
+from konductor_core.supervision.superseded import are_superseded, workload_fact
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.attempts import Attempt, Exit
-from konductor_core.work.outcomes import fatal_waits
-from konductor_core.work.superseded import are_superseded, workload_fact
+from konductor_core.work.arrivals.attempts import Attempt, Exit
+from konductor_core.work.arrivals.outcomes import fatal_waits
 from tests.core.work.bodies import ARRIVING, CREATED, ENDED, asked, exited, indexed, job, job_body, pod, pod_body
 from tests.core.work.counting import counted, gated
 

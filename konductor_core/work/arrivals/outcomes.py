@@ -16,8 +16,8 @@ from konductor_core.values.kube_objects import is_own_container
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from konductor_core.work.attempts import Attempt
-    from konductor_core.work.jobs import Job
+    from konductor_core.work.arrivals.attempts import Attempt
+    from konductor_core.work.arrivals.jobs import Job
 
 __all__ = [
     "REPLACEMENT_MS",

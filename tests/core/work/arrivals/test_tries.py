@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from konductor_core.work.tombstones import MORE, OPTIONAL, data_of
+from konductor_core.work.arrivals.tombstones import MORE, OPTIONAL, data_of
 from tests.core.work.bodies import ENDED, asked, indexed, job, pod
 from tests.core.work.counting import LATER, THREE, TIMES, buried, counted, explained, of_job, summary
 from tests.support.scenes import commands

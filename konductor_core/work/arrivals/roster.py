@@ -15,15 +15,22 @@ from typing import TYPE_CHECKING, NamedTuple
 from konductor_core.flows.maintenance.upkeep import EXPECTED, Expected, Repeat
 from konductor_core.values.durations import SECOND
 from konductor_core.values.participants import Participant
-from konductor_core.work.attempts import UNKNOWN
-from konductor_core.work.outcomes import Outcome, fatal_waits, first_failure, has_ended, is_job_superseded, outcome_of
-from konductor_core.work.participants import Entry, EntryGroup
+from konductor_core.work.arrivals.attempts import UNKNOWN
+from konductor_core.work.arrivals.outcomes import (
+    Outcome,
+    fatal_waits,
+    first_failure,
+    has_ended,
+    is_job_superseded,
+    outcome_of,
+)
+from konductor_core.work.arrivals.participants import Entry, EntryGroup
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping, Sequence
 
-    from konductor_core.work.attempts import ArrivalTarget, Attempt
-    from konductor_core.work.jobs import Job
+    from konductor_core.work.arrivals.attempts import ArrivalTarget, Attempt
+    from konductor_core.work.arrivals.jobs import Job
 
 __all__ = ["Roster", "Times", "roster", "work_of"]
 

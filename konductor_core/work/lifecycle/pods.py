@@ -17,10 +17,10 @@ from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, is_own_container
 from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.origins import Origin, arrival_at
-from konductor_core.work.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
-from konductor_core.work.lease_use import LeaseUse, lease_use
-from konductor_core.work.pod_results import with_progress
-from konductor_core.work.revisions import RevisionRef, revision_of
+from konductor_core.work.arrivals.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
+from konductor_core.work.conditions.revisions import RevisionRef, revision_of
+from konductor_core.work.lifecycle.lease_use import LeaseUse, lease_use
+from konductor_core.work.lifecycle.pod_results import with_progress
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

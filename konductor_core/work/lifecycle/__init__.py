@@ -1,0 +1,1 @@
+"""How far a pod has come, and when Konductor stops it."""
