@@ -63,9 +63,11 @@ def examine(parts: list[Part], namespace: str | None = None) -> Report:
     from konductor_core.check.findings import Finding
     from konductor_core.check.pipeline import Pipeline, home_of
     from konductor_core.models.manifests import is_of_other_group
+    from konductor_core.pods.plan import Plan
     from konductor_webhook.admit import review
     from konductor_webhook.injection.containers import Defaults
     from konductor_webhook.injection.init_order import order_warnings
+    from konductor_webhook.injection.placement import own_init_containers
 
     gates: dict[Any, Any] = {}
     refused = [
@@ -83,7 +85,7 @@ def examine(parts: list[Part], namespace: str | None = None) -> Report:
     pipeline = Pipeline.read(parts, home_of(parts, namespace))
     for workload in pipeline.workloads:
         with suppress(InvalidInput):  # the template of a custom resource was not reviewed, and may be malformed
-            for warning in order_warnings(workload.wanted, workload.pod_spec):
+            for warning in order_warnings(Plan.of(workload.wanted, own_init_containers(workload.pod_spec))):
                 pipeline.warn(workload.part, "initContainers", [f"{workload.ref.id}: {warning}"])
     return check(pipeline)
 

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.check.commands import PROGRAM, steps_of, unseen
-from konductor_core.check.steps import Step, Steps, annotated
+from konductor_core.check.steps import Step, planned
 from konductor_core.errors import InvalidInput
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.documents import load_yaml
@@ -19,7 +19,7 @@ from konductor_core.models.manifests import Manifest
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.doubts import doubts
-from konductor_core.pods.lock_scope import is_sidecar, lock_scope
+from konductor_core.pods.plan import Plan, is_sidecar
 from konductor_core.pods.variables import Variables
 from konductor_core.values.durations import SECOND
 from konductor_core.values.guests import SHARED_WITH
@@ -364,15 +364,15 @@ class Pipeline:
     def _workload(self, ref: ObjectRef, part: Part, maker: Json, template: Json, copies: int) -> Workload:
         spec = _mapping(template, "spec")
         wanted = self._coordination(ref, part, template)
-        added = annotated(wanted, ref.namespace)
+        plan = Plan.of(wanted, _items(spec, "initContainers"))
         endless = ref.kind in _REPLICATED or spec.get("restartPolicy", "Always") == "Always"
-        first = self._before_app(_items(spec, "initContainers"), wanted, added, ref.namespace)
+        first, end = planned(plan, ref.namespace, lambda init: self._commands([init], ref.namespace, are_init=True))
         apps = self._commands(_items(spec, "containers"), ref.namespace)
         if len(_items(spec, "containers")) > 1:  # they run side by side: no wait keeps another from arriving
             apps.sort(key=lambda step: step.blocks)
         if wanted.api:
             self._note_opaque()
-        steps = tuple(replace(step, run=wanted.run) for step in (*first, *apps, *added.end))
+        steps = tuple(replace(step, run=wanted.run) for step in (*first, *apps, *end))
         self.warn(part, PROGRAM, [step.word for step in steps if step.verb == "doubted"])
         deadlines = [_whole(each, "activeDeadlineSeconds", 0) for each in (maker, spec)]
         if wanted.wait_mode == "schedule":
@@ -416,20 +416,6 @@ class Pipeline:
             if "$(scheduled" in wait_for and condition.name not in wait_for:
                 self.unjudged[reference_of(condition, ref.namespace)] = "its name depends on the scheduled time"
         return wanted
-
-    def _before_app(self, init: Sequence[Json], wanted: Coordination, added: Steps, namespace: str) -> list[Step]:
-        """Return the steps of the pod's own init containers, with the added steps in their places."""
-        first = [container for container in init if container.get("name") in wanted.init_first]
-        own = [container for container in init if container.get("name") not in wanted.init_first]
-        # A pod without a sidecar acquires before it is scheduled, so its leases cover all containers.
-        scope = lock_scope(replace(wanted, acquire_for=("*",)) if wanted.binds else wanted, own)
-        start = next((at for at, container in enumerate(own) if str(container.get("name")) in scope.init), len(own))
-        end = start + len(scope.init)
-        steps = [*added.before, *self._commands([*first, *own[:start]], namespace, are_init=True), *added.acquiring]
-        steps += self._commands(own[start:end], namespace, are_init=True)
-        if scope.releases_after_init:
-            steps += [Step("release", dict.fromkeys(step.objects, 0), step.word) for step in added.acquiring]
-        return [*steps, *self._commands(own[end:], namespace, are_init=True), *added.after]
 
     def _commands(self, containers: Sequence[Json], namespace: str, *, are_init: bool = False) -> list[Step]:
         """Return the steps of the containers' commands, and note the programs whose steps are unknown."""

@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.pods.annotation_values import PLACEHOLDER
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
+from konductor_core.pods.coordination import Arrive, Coordination, Wait
+from konductor_core.pods.plan import Custody, LeaseStep, Plan
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
     from konductor_core.models import Condition
-    from konductor_core.pods.coordination import Coordination
     from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.shapes import Json
 
-__all__ = ["Step", "Steps", "Verb", "annotated"]
+__all__ = ["Step", "Verb", "planned"]
 
 Verb = Literal[
     "wait", "acquire", "release", "arrive", "open", "define", "pause", "delay", "resume", "refused", "doubted"
@@ -65,54 +67,41 @@ class Step:
         return self.verb in {"wait", "acquire"}
 
 
-@dataclass(slots=True)
-class Steps:
-    """The steps that annotations add: before and after the pod's own init containers, and at its end.
-
-    The place of `acquiring` among the init containers depends on the pod's `LockScope`.
-    """
-
-    before: list[Step] = field(default_factory=list)
-    acquiring: list[Step] = field(default_factory=list)
-    after: list[Step] = field(default_factory=list)
-    end: list[Step] = field(default_factory=list)
-
-
-def annotated(wanted: Coordination, namespace: str) -> Steps:
-    """Return the steps of a pod's annotations, in the order of the containers that the webhook adds."""
-    steps = Steps()
-    for condition in wanted.conditions:
+def planned(plan: Plan, namespace: str, steps_of: Callable[[Json], list[Step]]) -> tuple[list[Step], list[Step]]:
+    """Return a plan's steps before the app, and at the pod's end. `steps_of` reads an init container of the pod."""
+    wanted, steps = plan.wanted, []
+    for condition in plan.gate.conditions:
         objects, timeout_ms = {reference_of(condition, namespace): 0}, wanted.conditions_timeout_ms
-        steps.before.append(Step("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
-    arrivals = {
-        each.ref(namespace): Step(
-            "arrive",
-            {each.ref(namespace): 1},
-            ARRIVES[each.kind],
-            arrival=wanted.arrival_id,
-            on="" if wanted.arrive_on == "start" else wanted.arrive_on,
-        )
-        for each in wanted.arrives
-    }
-    starting = dict(arrivals) if wanted.arrive_on == "start" else {}
-    for wait in wanted.waits:
-        ref = wait.ref(namespace)
-        if ref in starting:
-            steps.before.append(starting.pop(ref))
-        steps.before.append(Step("wait", {ref: 0}, WAITS[wait.kind], timeout_ms=wait.timeout_ms))
-    if wanted.acquires:
-        steps.acquiring.append(
-            Step(
-                "acquire",
-                {each.ref(namespace): each.permits for each in wanted.acquires},
-                ACQUIRES[wanted.acquires[0].kind],
-                timeout_ms=wanted.acquire_timeout_ms,
-                shared=bool(wanted.hold_until) or (wanted.holder is not None and not PLACEHOLDER.search(wanted.holder)),
-                is_hold=bool(wanted.hold_until),
-                until=end.ref if (end := HoldEnd.of(wanted.hold_until, namespace)) else None,
-            )
-        )
-    steps.after += starting.values()
-    if wanted.arrive_on != "start":
-        steps.end += arrivals.values()
-    return steps
+        steps.append(Step("wait", objects, Annotation.WAIT_FOR, timeout_ms=timeout_ms, condition=condition))
+    # A parked request may lose its permits to others, so only the acquire of the init container is sure.
+    bound = [LeaseStep.ACQUIRE] if plan.custody is Custody.BOUND else []
+    for step in (*plan.gate.waits, *bound, *plan.init):
+        if isinstance(step, Wait):
+            steps.append(Step("wait", {step.ref(namespace): 0}, WAITS[step.kind], timeout_ms=step.timeout_ms))
+        elif isinstance(step, Arrive):
+            steps.append(_arrival(step, wanted, namespace))
+        elif step is LeaseStep.ACQUIRE:
+            steps.append(_acquire(wanted, namespace))
+        elif step is LeaseStep.END_INIT and plan.releases_after_init:
+            acquire = _acquire(wanted, namespace)
+            steps.append(Step("release", dict.fromkeys(acquire.objects, 0), acquire.word))
+        elif not isinstance(step, LeaseStep):
+            steps += steps_of(step)
+    return steps, [_arrival(arrive, wanted, namespace) for arrive in plan.end]
+
+
+def _arrival(arrive: Arrive, wanted: Coordination, namespace: str) -> Step:
+    on = "" if wanted.arrive_on == "start" else wanted.arrive_on
+    return Step("arrive", {arrive.ref(namespace): 1}, ARRIVES[arrive.kind], arrival=wanted.arrival_id, on=on)
+
+
+def _acquire(wanted: Coordination, namespace: str) -> Step:
+    return Step(
+        "acquire",
+        {each.ref(namespace): each.permits for each in wanted.acquires},
+        ACQUIRES[wanted.acquires[0].kind],
+        timeout_ms=wanted.acquire_timeout_ms,
+        shared=bool(wanted.hold_until) or (wanted.holder is not None and not PLACEHOLDER.search(wanted.holder)),
+        is_hold=bool(wanted.hold_until),
+        until=end.ref if (end := HoldEnd.of(wanted.hold_until, namespace)) else None,
+    )

@@ -138,27 +138,9 @@ class Coordination:
         return (bool(self.acquires) and self.renews and self.sidecar) or self.api
 
     @property
-    def binds(self) -> bool:
-        """True if the controller acquires for the pod for good, and binds the leases to it."""
-        return bool(self.acquires) and not self.sidecar
-
-    @property
     def is_unscheduled(self) -> bool:
         """True if the pod waits and acquires before it is scheduled."""
         return self.wait_mode == "schedule" and bool(self.waits or self.acquires)
-
-    @property
-    def is_gated(self) -> bool:
-        """True if the pod gets the scheduling gate. With `wait-mode: init`, only its `conditions` are awaited there."""
-        return self.is_unscheduled or bool(self.conditions)
-
-    @property
-    def adds_containers(self) -> bool:
-        """True if the pod needs added containers. Waits with `schedule` and arrivals at its end do not."""
-        if not self.sidecar:
-            return False
-        waits = bool(self.waits) and self.wait_mode == "init"
-        return bool(self.acquires) or self.api or waits or (bool(self.arrives) and self.arrive_on == "start")
 
     def meets_at(self, arrive: Arrive) -> bool:
         """Tell if the pod waits for the others at a barrier at which it arrives: it is a worker of a gang."""

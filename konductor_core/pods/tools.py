@@ -9,6 +9,7 @@ from konductor_core.values.kube_objects import command_of
 
 if TYPE_CHECKING:
     from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.plan import Plan
     from konductor_core.values.kube_objects import KubePod
 
 __all__ = ["exit_code_warning", "has_tool_init", "results_warning"]
@@ -46,9 +47,9 @@ def has_tool_init(pod: KubePod) -> bool:
     return "tekton.dev/taskRun" in pod.labels or "workflows.argoproj.io/workflow" in pod.labels
 
 
-def results_warning(injected: KubePod, wanted: Coordination) -> str:
+def results_warning(injected: KubePod, plan: Plan) -> str:
     """Return a warning if added containers leave a pod of Tekton less room for its results. Else return nothing."""
-    if "tekton.dev/taskRun" not in injected.labels or not wanted.adds_containers:
+    if "tekton.dev/taskRun" not in injected.labels or not plan.adds_containers:
         return ""
     room = POD_MESSAGE_BYTES // (len(injected.init_containers) + len(injected.app_containers))
     if room >= CONTAINER_MESSAGE_BYTES:

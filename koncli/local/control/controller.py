@@ -106,18 +106,15 @@ class LocalController:
 
     async def _wait(self, pod: Pod) -> str:
         """Return the reason why the pod cannot be scheduled, or an empty text once it can."""
-        wanted = pod.spec.coordination
-        timeout_ms = wanted.conditions_timeout_ms
+        timeout_ms = pod.spec.coordination.conditions_timeout_ms
         try:
             # Without a least time, a very short timeout would fail a pod before its first judgement.
             async with asyncio.timeout(None if timeout_ms is None else max(timeout_ms / 1000, 1)):
                 await pod.until_conditions_met()
         except TimeoutError:
             return f"has waited {to_text(timeout_ms or 0)} for {pod.awaited or 'its conditions'}"
-        if wanted.wait_mode != "schedule":  # init containers do the other waits
-            return ""
         k = self._k.in_namespace(pod.identity.namespace)
-        for wait in wanted.waits:
+        for wait in pod.gate.waits:
             timeout = None if wait.timeout_ms is None else wait.timeout_ms / 1000
             try:
                 holder = {"holder": pod.name} if wait.kind is Kind.BARRIER else {}

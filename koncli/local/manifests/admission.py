@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
 from konductor_core.pods.annotations import RUN_DIRECTORY, Annotation
+from konductor_core.pods.plan import Custody, Plan
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.shapes import mapping, named
 from konductor_webhook.admit import review
@@ -108,19 +109,20 @@ def _inject_with_keeper(pod: Mapping[str, Any], job: PodJob) -> Mapping[str, Any
     The runner acquires for no pod, so that pod would run without its permits. It is first validated as it is written.
     """
     injection = inject(pod, _DEFAULTS, job)
-    if not injection.wanted.binds:
+    plan = Plan.of(injection.wanted)
+    if plan.custody is not Custody.BOUND:
         return injection.pod
     equivalent: dict[str, str] = {
         Annotation.SIDECAR: "true",
         Annotation.WAIT_MODE: "schedule",
-        Annotation.ACQUIRE_FOR: "*",
+        Annotation.ACQUIRE_FOR: ",".join(plan.acquire_for),
         Annotation.ON_LOST: injection.wanted.on_lost,  # acquire-for would change the default
     }
     return inject(_with_annotations(pod, equivalent), _DEFAULTS, job).pod
 
 
 def _local_args(args: Sequence[str]) -> list[str]:
-    """Return the arguments of an added container, without what the runner does in its place."""
+    """Drop `signal` and `--init-grace`: the runner stops containers itself."""
     # Containers cannot signal each other here.
     local = ["continue" if word == "signal" else word for word in args]
     if "--init-grace" in local:

@@ -17,6 +17,7 @@ from koncli.local.containers.probes import Prober
 from koncli.local.containers.process import Exit, Process
 from konductor_core.errors import KonductorError
 from konductor_core.pods.annotations import ACQUIRER
+from konductor_core.pods.plan import Plan
 from konductor_core.values.durations import to_text
 
 if TYPE_CHECKING:
@@ -107,13 +108,13 @@ class Pod:
         self._stopping = asyncio.Event()
         self._expired = False
         self._grace_ms = spec.grace_ms
-        wanted = spec.coordination
-        self.gated = bool(wanted.conditions) or (bool(wanted.waits) and wanted.wait_mode == "schedule")
+        self.gate = Plan.of(spec.coordination).gate
+        self.gated = bool(self.gate.conditions or self.gate.waits)  # the runner acquires for no pod
         """True while it is held back until its waits have ended."""
         self.unmet: list[Unmet] = []
         """The conditions of `wait-for` that were not met when they were last judged."""
         self.conditions_met = asyncio.Event()
-        if not wanted.conditions:
+        if not self.gate.conditions:
             self.conditions_met.set()
 
     @property

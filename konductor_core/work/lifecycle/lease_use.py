@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.pods.annotations import ACQUIRER, RELEASER, SCHEDULING_GATE
-from konductor_core.pods.lock_scope import is_sidecar
+from konductor_core.pods.plan import Custody, Plan, is_sidecar
 
 if TYPE_CHECKING:
-    from konductor_core.pods.coordination import Coordination
     from konductor_core.values.kube_objects import KubePod
     from konductor_core.values.shapes import Json
 
@@ -26,16 +25,16 @@ class LeaseUse(NamedTuple):
     is_acquiring: bool = False
 
 
-def lease_use(pod: KubePod, wanted: Coordination) -> LeaseUse:
+def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
     """Return the state of a pod. It says nothing about a pod whose leases cover no init containers."""
-    if not wanted.acquire_for and not wanted.binds:
+    if not plan.acquire_for:
         return LeaseUse()
     steps = [container["name"] for container in pod.init_containers if not is_sidecar(container)]
     done = steps[: _progress(pod, steps)]
     if RELEASER in done:
         return LeaseUse(has_released=True)
     is_gated = {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ())
-    if is_gated or (wanted.sidecar and ACQUIRER not in done):
+    if is_gated or (plan.custody is not Custody.BOUND and ACQUIRER not in done):
         return LeaseUse(is_acquiring=True)
     return LeaseUse(init=steps[len(done)] if done != steps else "")
 

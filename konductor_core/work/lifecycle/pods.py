@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.commands import unseen
@@ -11,6 +12,7 @@ from konductor_core.gates.evaluate import reference_of
 from konductor_core.pods.annotations import ACQUIRER, CONNECTION_SECRET, COORDINATED_LABEL, KEEPER
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.grants import BoundLease, read_grants
+from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import GROUP, ObjectRef
@@ -151,8 +153,8 @@ class Pod:
     is_expiring: bool = False
     """True while the kubelet stops it for a deadline that Konductor has set."""
     lease_use: LeaseUse = field(default_factory=LeaseUse)
-    grants: tuple[BoundLease, ...] = ()
-    """The leases with which a pod without a sidecar has passed its gate, in the order of `acquires`."""
+    bound_leases: tuple[BoundLease, ...] = ()
+    """The leases with which a pod without a sidecar has passed its scheduling gate, in the order of `acquires`."""
 
     @property
     def ended(self) -> bool:
@@ -187,7 +189,17 @@ class Pod:
     @property
     def wanted(self) -> Coordination:
         """The pod's `coordination`; none if its annotations are malformed."""
-        return _wanted(self.annotations)
+        return self.plan.wanted
+
+    @property
+    def plan(self) -> Plan:
+        """The plan of the pod's present annotations."""
+        return _plan(tuple(self.annotations.items()))
+
+    @property
+    def is_bound(self) -> bool:
+        """Tell if the pod's custody is `BOUND`: it acquires, and has no sidecar."""
+        return self.plan.custody is Custody.BOUND
 
     @property
     def acquires(self) -> list[ObjectRef]:
@@ -199,7 +211,7 @@ class Pod:
         """Tell if containers may run on the leases of the pod's annotations. Until then, it would acquire anew."""
         if self.lease_use.has_released or self.lease_use.is_acquiring:
             return False
-        return self.wanted.binds or self.containers.is_initialized or bool(self.lease_use.init)
+        return self.is_bound or self.containers.is_initialized or bool(self.lease_use.init)
 
     @property
     def hold(self) -> str:
@@ -214,13 +226,15 @@ class Pod:
         """Return the pod in an answer of the API."""
         pod, attempt = KubePod(body), Attempt.of(body)
         annotations = {name: text for name, text in pod.annotations.items() if name.startswith(f"{GROUP}/")}
-        wanted = _wanted(annotations)
-        use = lease_use(pod, wanted)
+        plan = _plan(tuple(annotations.items()))
+        wanted, use = plan.wanted, lease_use(pod, plan)
+        leases: tuple[BoundLease, ...] = ()
         locks = tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in wanted.acquires)
         origin = _origin(pod, attempt)._replace(run=wanted.run, awaits=_awaited(wanted, pod.namespace), locks=locks)
         acquirers = [container for container in pod.init_containers if container.get("name") == ACQUIRER]
-        if wanted.binds:  # all containers have the stamp
-            acquirers = pod.app_containers
+        if plan.custody is Custody.BOUND:
+            acquirers = pod.app_containers  # all containers have the stamp
+            leases = () if use.is_acquiring else read_grants(pod.annotations, len(wanted.acquires))
         return cls(
             key=pod.ref("Pod"),
             uid=pod.uid,
@@ -239,7 +253,7 @@ class Pod:
             restarts=pod.may_restart,
             containers=Containers.of(pod, use.init),
             lease_use=use,
-            grants=read_grants(pod.annotations, len(wanted.acquires)) if wanted.binds and not use.is_acquiring else (),
+            bound_leases=leases,
             attempt=attempt,
             origin=with_progress(origin, pod, wanted, use),
             failed_wait=_failed_wait(pod),
@@ -256,11 +270,12 @@ class Pod:
         )
 
 
-def _wanted(annotations: Mapping[str, str]) -> Coordination:
+@lru_cache(maxsize=100)
+def _plan(annotations: tuple[tuple[str, str], ...]) -> Plan:
     try:
-        return coordination(tuple(annotations.items()))
+        return Plan.of(coordination(annotations))
     except InvalidInput:
-        return Coordination()
+        return Plan.of(Coordination())
 
 
 def _awaited(wanted: Coordination, namespace: str) -> tuple[str, ...]:

@@ -139,3 +139,9 @@ def test_standby_replicas_that_are_never_ready_get_a_warning_and_no_finding(repl
 def test_replicas_that_all_need_a_lease_are_told_once_how_to_elect_a_leader():
     (finding,) = check_alone(shop(acquire_lease="l"))
     assert "koncli exec --lease l" in finding
+
+
+@pytest.mark.parametrize("first, is_stuck", [({"init_first": "announce"}, False), ({}, True)])
+def test_init_first_runs_before_the_waits(first, is_stuck):
+    worker = task("worker", init("announce", "koncli barrier arrive up"), wait_barrier="up", **first)
+    assert bool(checked(konductor("Barrier", "up", expected=1), worker).findings) == is_stuck

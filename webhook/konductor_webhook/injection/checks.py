@@ -18,13 +18,15 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from konductor_core.pods.coordination import Acquire, Coordination
+    from konductor_core.pods.plan import Plan
     from konductor_core.values.shapes import Json
 
 __all__ = ["check_pod", "dns_warnings", "overrun", "summary", "unknown_containers", "user_of", "warnings_about"]
 
 
-def check_pod(wanted: Coordination, spec: Json) -> None:
+def check_pod(plan: Plan, spec: Json) -> None:
     """Raise `InvalidInput` if the pod's spec contradicts its annotations."""
+    wanted = plan.wanted
     if field := _windows_field(spec):
         raise InvalidInput(f"{field} asks for Windows, which has no containers of Konductor: leave out the annotations")
     if wanted.arrives and wanted.arrive_on == "success" and spec.get("restartPolicy", "Always") == "Always":
@@ -33,17 +35,16 @@ def check_pod(wanted: Coordination, spec: Json) -> None:
             f"annotation {annotation} {quoted(wanted.arrives[0].name)} counts when the pod succeeds, which "
             f"restartPolicy Always prevents: use OnFailure or Never, or {Annotation.ARRIVE_ON}: start"
         )
-    if (wanted.conditions or (wanted.is_gated and not wanted.sidecar)) and spec.get("nodeName"):
-        cause = Annotation.WAIT_FOR if wanted.conditions else f"{Annotation.SIDECAR} 'false'"
-        raise InvalidInput(
-            f"annotation {cause} cannot hold back a pod that names its node: "
-            "replace spec.nodeName with a nodeSelector for kubernetes.io/hostname"
+    if any(plan.gate) and spec.get("nodeName"):
+        cause, remedy = (
+            Annotation.WAIT_FOR.value,
+            "replace spec.nodeName with a nodeSelector for kubernetes.io/hostname",
         )
-    if wanted.is_unscheduled and spec.get("nodeName"):
-        raise InvalidInput(
-            f"annotation {Annotation.WAIT_MODE} 'schedule' cannot hold back a pod that names its node: "
-            "take out spec.nodeName, or use init"
-        )
+        if not wanted.conditions and wanted.sidecar:
+            cause, remedy = f"{Annotation.WAIT_MODE} 'schedule'", "take out spec.nodeName, or use init"
+        elif not wanted.conditions:
+            cause = f"{Annotation.SIDECAR} 'false'"
+        raise InvalidInput(f"annotation {cause} cannot hold back a pod that names its node: {remedy}")
     if wanted.early_release:
         _check_early_release(spec)
     _check_volume(spec)

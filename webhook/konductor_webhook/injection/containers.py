@@ -21,7 +21,8 @@ from konductor_core.pods.annotations import (
     RELEASER,
     RUN_DIRECTORY,
 )
-from konductor_core.pods.lock_scope import LockScope
+from konductor_core.pods.coordination import Arrive, Wait
+from konductor_core.pods.plan import LeaseStep, Plan
 from konductor_core.values import amounts
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
@@ -35,7 +36,7 @@ from konductor_webhook.injection.limits import Limits
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from konductor_core.pods.coordination import Arrive, Coordination, Target, Wait, WaitMode
+    from konductor_core.pods.coordination import Coordination, Target, WaitMode
     from konductor_core.values.shapes import Json
 
 __all__ = [
@@ -141,8 +142,8 @@ class Builder:
 
     A `user` of None leaves it to the image or the pod. `token` is that of `token_mounts`. An image without
     `is_current` may be of an earlier release, and gets none of the newer options. `app` has the names of the pod's own
-    containers. `hold` is the holder of its hold, if it has one, and `role` its part in that. `scope` has the init
-    containers that run under its leases, and `grace_ms` is its termination grace period.
+    containers. `hold` is the holder of its hold, if it has one, and `role` its part in that. `grace_ms` is its
+    termination grace period.
     """
 
     wanted: Coordination
@@ -157,13 +158,40 @@ class Builder:
     hold: str = ""
     role: PodRole | None = None
     restarts_always: bool = False
-    scope: LockScope = field(default_factory=LockScope)
     grace_ms: int = 0
 
     @property
     def hands_over(self) -> bool:
         """True if the keeper starts before the acquire, whose end then holds back the app: no hook or probe does."""
         return self.is_current and self.wanted.keeper and bool(self.wanted.acquires)
+
+    def init_containers(self, plan: Plan) -> list[Json]:
+        """Return the pod's own init containers with a container for each step of Konductor.
+
+        Each container delays the pod by about a second. So adjacent waits share one, or the acquire does them.
+        """
+        containers: list[Json] = []
+        waits: list[Wait] = []
+        for step in plan.init:
+            if isinstance(step, Wait):
+                waits.append(step)
+                continue
+            if waits and not (step is LeaseStep.ACQUIRE and self.is_current):
+                containers.append(self.wait(waits))
+                waits = []
+            if isinstance(step, LeaseStep):
+                containers += self._for_leases(step, plan, waits)
+            else:
+                containers.append(self.arrive(step) if isinstance(step, Arrive) else step)
+            waits = []
+        return [*containers, self.wait(waits)] if waits else containers
+
+    def _for_leases(self, step: LeaseStep, plan: Plan, waits: Sequence[Wait]) -> list[Json]:
+        if step is LeaseStep.END_INIT:
+            return [self.end_init(plan)]
+        acquire: list[Json] = [self.acquire(waits)] if step is LeaseStep.ACQUIRE else []
+        keeper: list[Json] = [self.keeper(plan)] if self.wanted.keeper else []
+        return keeper + acquire if self.hands_over else acquire + keeper
 
     def wait(self, waits: Sequence[Wait]) -> dict[str, Any]:
         """Return the container that waits for one object after the other. The first one names it."""
@@ -214,7 +242,7 @@ class Builder:
             variables[ACQUIRE_IN_KEEPER] = "true"
         return [{"name": name, "value": value} for name, value in variables.items()]
 
-    def keeper(self) -> dict[str, Any]:
+    def keeper(self, plan: Plan) -> dict[str, Any]:
         """Return the native sidecar that renews the leases and serves the API."""
         args = ["--on-lost", self.wanted.on_lost]
         start: Json = {"startupProbe": _PROBE}
@@ -224,9 +252,9 @@ class Builder:
             if self.wanted.image in {None, self.defaults.image}:
                 start = {"lifecycle": _SIGNAL_HOOK}
             args += [f"--release-after={name}" for name in self.wanted.releases_after(self.app)]
-            if self.scope.has_init_work:
+            if LeaseStep.END_INIT in plan.init:
                 args += ["--init-grace", to_text(self.grace_ms)]
-            if self.scope.releases_after_init:
+            if plan.releases_after_init:
                 args += ["--release-after-init"]
         elif self.is_current:
             args, start = [*args, "--no-wait"], {"lifecycle": _HOOK}
@@ -241,9 +269,9 @@ class Builder:
             container["env"] += self._acquire_variables()
         return {**container, "restartPolicy": "Always", **start}
 
-    def end_init(self) -> dict[str, Any]:
+    def end_init(self, plan: Plan) -> dict[str, Any]:
         """Return the container that tells the keeper that the init containers under the leases have succeeded."""
-        name = RELEASER if self.scope.releases_after_init else INIT_DONE
+        name = RELEASER if plan.releases_after_init else INIT_DONE
         options = [] if self.wanted.on_lost == "continue" else ["--unless-lost"]
         return self._container(name, "end-init", *options)
 

@@ -9,7 +9,7 @@ from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.members import JOB_STAMP
 from konductor_core.values.participants import COPY, VARIABLES
 from konductor_core.values.shapes import items, named
-from konductor_webhook.injection.placement import Added, place
+from konductor_webhook.injection.placement import own_init_containers
 
 if TYPE_CHECKING:
     from konductor_core.values.shapes import Json
@@ -37,7 +37,7 @@ def as_copy(pod: Json) -> Json:
         return pod
     changed = {
         "containers": list(map(_marked, containers)),
-        "initContainers": list(map(_marked, place(spec, Added(), ()))),
+        "initContainers": list(map(_marked, own_init_containers(spec))),
         "schedulingGates": [
             each for each in items(spec, "schedulingGates", "spec.") if each != {"name": SCHEDULING_GATE}
         ],

@@ -6,39 +6,36 @@ from typing import TYPE_CHECKING, NoReturn
 
 from konductor_core.errors import InvalidInput, instead, quoted
 from konductor_core.pods.annotations import Annotation
-from konductor_core.pods.lock_scope import LockScope, is_sidecar, lock_scope
+from konductor_core.pods.meshes import MESHES
+from konductor_core.pods.plan import Plan, is_sidecar
 from konductor_core.values.identity import Kind
 from konductor_core.values.shapes import Json, named
-from konductor_webhook.injection.meshes import MESHES
-from konductor_webhook.injection.placement import ordinary_init_containers
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from konductor_core.pods.coordination import Coordination
 
-__all__ = ["checked_scope", "order_warnings"]
+__all__ = ["check_scope", "order_warnings"]
 
 
-def checked_scope(wanted: Coordination, spec: Json) -> LockScope:
-    """Return the scope of a pod's leases. Raises `InvalidInput` if its `acquire-for` has no clear meaning."""
-    if not wanted.acquire_for or not wanted.sidecar:
-        return LockScope()
-    init = ordinary_init_containers(spec, wanted.init_first)
+def check_scope(plan: Plan, spec: Json) -> None:
+    """Raise `InvalidInput` if a pod's `acquire-for` has no clear meaning."""
+    wanted, init = plan.wanted, plan.ordinary
+    if not wanted.acquire_for:
+        return
     app = [container["name"] for container in named(spec, "containers", "spec.")]
     known = [*(container["name"] for container in init), *app]
     for name in wanted.acquire_for:
         if name not in {"*", *known}:
             _refuse_name(name, wanted, spec, known)
-    scope = lock_scope(wanted, init)
     sidecars = [container["name"] for container in init if is_sidecar(container)]
-    if scope.releases_after_init:
+    if plan.releases_after_init:
         _check_release(wanted, sidecars)
     elif wanted.early_release:
         for name in (*sidecars, *app):
             if {"*", name} & set(wanted.acquire_for) and name not in wanted.releases_after(app):
                 _refuse(f"covers {name}, for which {Annotation.EARLY_RELEASE} does not wait: leave out one of them")
-    return scope
 
 
 def _refuse(reason: str) -> NoReturn:
@@ -70,16 +67,15 @@ def _check_release(wanted: Coordination, sidecars: list[str]) -> None:
             _refuse(f"releases before the app starts, but {annotation} {conflict}: leave that out, {remedy}")
 
 
-def order_warnings(wanted: Coordination, spec: Json) -> Iterator[str]:
+def order_warnings(plan: Plan) -> Iterator[str]:
     """Yield a warning if init containers run outside the pod's mutex, and if they run after its gang has met."""
-    validators = {mesh.validator for mesh in MESHES}
-    init = ordinary_init_containers(spec, wanted.init_first)
-    names = [each["name"] for each in init if not is_sidecar(each) and each["name"] not in validators]
+    wanted, validators = plan.wanted, {mesh.validator for mesh in MESHES}
+    names = [each["name"] for each in plan.ordinary if not is_sidecar(each) and each["name"] not in validators]
     if not names:
         return
     subject = f"init container {names[0]} runs" if len(names) == 1 else f"init containers {', '.join(names)} run"
     mutex = next((lock for lock in wanted.acquires if lock.kind in {Kind.MUTEX, Kind.RWMUTEX}), None)
-    if mutex and wanted.sidecar and not wanted.acquire_for:
+    if mutex and not plan.acquire_for:
         yield (
             f"{subject} outside {mutex.id}: list the containers that need the lock in {Annotation.ACQUIRE_FOR}; "
             "list only the app to keep this order"

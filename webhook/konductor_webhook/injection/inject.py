@@ -2,11 +2,8 @@
 
 A pod with annotations gets
 
-- with `wait-for` a scheduling gate;
-- its other waits as init containers, or with `wait-mode: schedule` a scheduling gate;
-- after its own init containers: the keeper as a native sidecar, the acquire, the arrivals on start;
-- with `acquire-for`: keeper and acquire before the init containers that it covers, and one that marks their end;
-- with `sidecar: "false"` none of these containers, but the scheduling gate and a volume with its tokens and slots;
+- the scheduling gate and the init containers of its `Plan`;
+- with bound leases a volume with their tokens and slots;
 - in all its containers: variables for the identity, and with a keeper the shared volume;
 - in its own containers, or those that `uses_redis` chooses: variables for the connection to Redis.
 
@@ -37,6 +34,8 @@ from konductor_core.pods.annotations import (
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.doubts import doubts
 from konductor_core.pods.grants import GRANT_PREFIX
+from konductor_core.pods.meshes import PROXIES
+from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning, has_tool_init, results_warning
 from konductor_core.pods.variables import Variables
 from konductor_core.values.kube_objects import JOB_INDEX, KubePod
@@ -65,24 +64,16 @@ from konductor_webhook.injection.environment import (
     work_annotations,
 )
 from konductor_webhook.injection.grant_volume import with_grant_volume
-from konductor_webhook.injection.init_order import checked_scope, order_warnings
+from konductor_webhook.injection.init_order import check_scope, order_warnings
 from konductor_webhook.injection.limits import enough_memory, fitted, starved
-from konductor_webhook.injection.meshes import PROXIES, mesh_warnings
+from konductor_webhook.injection.meshes import mesh_warnings
 from konductor_webhook.injection.mounts import RUN_MOUNT, moved_mounts, with_mount
-from konductor_webhook.injection.placement import (
-    Added,
-    is_earlier_injection,
-    is_ours,
-    ordinary_init_containers,
-    place,
-    with_volume,
-)
+from konductor_webhook.injection.placement import is_earlier_injection, is_ours, own_init_containers, place, with_volume
 from konductor_webhook.injection.pod_resources import within_pod
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from konductor_core.pods.coordination import Wait
     from konductor_core.values.quantities import Amount
     from konductor_core.values.shapes import Json
     from konductor_webhook.injection.containers import Defaults
@@ -151,8 +142,9 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
     if not wanted.asks:
         warned = tuple(f"konductor: {each}" for each in (*unknown_containers(wanted, spec), *starved(spec)))
         return Injection(_with(pod, plain, _with_volumes(connected)), wanted, warned)
-    check_pod(wanted, spec)
-    scope = checked_scope(wanted, spec)
+    plan = Plan.of(wanted, own_init_containers(connected))
+    check_pod(plan, spec)
+    check_scope(plan, spec)
     resources, raised = _resources(spec, wanted, defaults)
     hold = wanted.hold_holder(*job_of(metadata))
     builder = Builder(
@@ -160,27 +152,26 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
         defaults=defaults,
         environment=[variable for group in (CONNECTION, *variables) for variable in group],
         resources=resources,
-        user=user_of(wanted, spec, defaults.run_as_user, scope.init),
+        user=user_of(wanted, spec, defaults.run_as_user, plan.covered),
         host_network=bool(spec.get("hostNetwork")),
         token=token_mounts(spec),
-        is_current=bool(hold or scope.init)
+        is_current=bool(hold or plan.covered)
         or (wanted.image in {None, defaults.image} and not is_earlier_injection(spec, defaults.image)),
         restarts_always=spec.get("restartPolicy") == "Always",
         hold=hold,
         role=role_in_hold({**metadata, "annotations": plain}, wanted, job) if hold else None,
         app=[container["name"] for container in named(spec, "containers", "spec.")],
-        scope=scope,
         grace_ms=KubePod({"spec": spec}).grace_ms,
     )
     found = [*doubted, *warnings_about(wanted, spec), *starved(spec)]
     if wanted.early_release and not builder.is_current:
         found.append(f"{Annotation.EARLY_RELEASE} has no effect with an image that may be of an earlier release")
-    if wanted.adds_containers:
+    if plan.adds_containers:
         found += [*raised, *mesh_warnings(metadata, spec, defaults), *dns_warnings(spec, defaults.redis_service)]
-    injected = _with_pull_secrets(_with_volumes(_with_containers(connected, builder)), defaults)
+    injected = _with_pull_secrets(_with_volumes(_with_plan(connected, plan, builder)), defaults)
     changed = KubePod({"metadata": metadata, "spec": injected})
-    found += [] if has_tool_init(changed) else order_warnings(wanted, spec)
-    found += filter(None, (exit_code_warning(changed, wanted), results_warning(changed, wanted)))
+    found += [] if has_tool_init(changed) else order_warnings(plan)
+    found += filter(None, (exit_code_warning(changed, wanted), results_warning(changed, plan)))
     warned = tuple(f"konductor: {each}" for each in (*found, *moved_mounts(injected)))
     return Injection(_with(pod, {**plain, str(Annotation.STATUS): summary(wanted)}, injected), wanted, warned)
 
@@ -194,7 +185,7 @@ def needs_no_redis(annotations: Json) -> bool:
 
 
 def _with_connect(wanted: Coordination, annotations: Json, namespace: Json) -> Coordination:
-    """Keep the password of Redis from such a pod, unless all pods of its namespace get it. That may be unknown."""
+    """Withhold the Redis password from a pod that needs no Redis, unless its namespace is enabled or unreadable."""
     if needs_no_redis(annotations) and namespace and mapping(namespace, "labels").get(ENABLED_LABEL) not in TRUE:
         return replace(wanted, connect=())
     return wanted
@@ -307,51 +298,20 @@ def _with_volumes(spec: Json) -> Json:
     return {**spec, "volumes": volumes} if volumes else spec
 
 
-def _with_containers(spec: Json, builder: Builder) -> Json:
-    wanted = builder.wanted
-    if wanted.binds:
-        spec = with_grant_volume(spec, wanted)
-    own, covered = ordinary_init_containers(spec, wanted.init_first), builder.scope.init
-    added = _added(builder, adjacent=not own or own[0]["name"] in covered)
+def _with_plan(spec: Json, plan: Plan, builder: Builder) -> Json:
+    wanted, covered = plan.wanted, plan.covered
     changed: dict[str, Any] = {}
-    containers = place(spec, added, wanted.init_first)
+    containers = place(spec, builder.init_containers(plan))
     if wanted.keeper:
         containers = [with_mount(each, RUN_MOUNT, spec) if each["name"] in covered else each for each in containers]
         changed["containers"] = [with_mount(each, RUN_MOUNT, spec) for each in named(spec, "containers", "spec.")]
     if containers or "initContainers" in spec:
         changed["initContainers"] = containers
-    if wanted.is_gated:
+    if any(plan.gate):
         gates = items(spec, "schedulingGates", "spec.")
         if not any(gate.get("name") == SCHEDULING_GATE for gate in gates):
             changed["schedulingGates"] = [*gates, {"name": SCHEDULING_GATE}]
     if wanted.on_lost == "signal" or (wanted.early_release and builder.hands_over):
         changed["shareProcessNamespace"] = True
-    return {**spec, **changed}
-
-
-def _added(builder: Builder, *, adjacent: bool) -> Added:
-    """Return the containers to add to the pod's own init containers.
-
-    One container does all waits. Arrivals on start come last. Only an arrival at a barrier that the pod also waits for
-    comes just before that wait, which then has a container of its own with the waits after it. Each
-    container delays the pod by about a second, so the acquire also does the last waits if they are `adjacent` to it.
-    """
-    wanted = builder.wanted
-    before: list[Json] = []
-    starting = {each.id: each for each in wanted.arrives if wanted.arrive_on == "start"}
-    waits: list[Wait] = []
-    for wait in wanted.waits if wanted.wait_mode == "init" else ():
-        if arrive := starting.pop(wait.id, None):
-            before += [builder.wait(waits)] if waits else []
-            before.append(builder.arrive(arrive))
-            waits = []
-        waits.append(wait)
-    if waits and not (adjacent and wanted.acquires and builder.is_current):
-        before.append(builder.wait(waits))
-        waits = []
-    acquiring: list[Json] = [builder.acquire(waits)] if wanted.acquires and wanted.sidecar else []
-    if wanted.keeper:
-        acquiring.insert(0 if builder.hands_over else len(acquiring), builder.keeper())
-    closing: list[Json] = [builder.end_init()] if wanted.keeper and builder.scope.has_init_work else []
-    after: list[Json] = [builder.arrive(arrive) for arrive in starting.values()]
-    return Added(before, acquiring, builder.scope.init, closing, after)
+    spec = {**spec, **changed}
+    return with_grant_volume(spec, wanted) if plan.custody is Custody.BOUND else spec

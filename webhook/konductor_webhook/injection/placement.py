@@ -1,4 +1,4 @@
-"""The order of init containers, also in a pod that was injected before.
+"""Merges the added containers with those of an earlier injection.
 
 Added containers are recognised by their names and content. Fields from other webhooks are kept, missing ones are
 restored, and containers that the annotations no longer ask for are removed.
@@ -7,20 +7,18 @@ restored, and containers that the annotations no longer ask for are removed.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.values.shapes import items, named, words
 from konductor_webhook.injection.containers import PREFIX, PROGRAM, VOLUME_NAME
-from konductor_webhook.injection.meshes import mesh_positions
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["Added", "is_earlier_injection", "is_ours", "ordinary_init_containers", "place", "with_volume"]
+__all__ = ["is_earlier_injection", "is_ours", "own_init_containers", "place", "with_volume"]
 
 _ESSENTIAL: Final = ("command", "args", "restartPolicy", "startupProbe", "lifecycle")
 """Fields that an added container needs to work: changes by other webhooks are undone."""
@@ -29,66 +27,25 @@ _MERGED: Final = {"env": "name", "volumeMounts": "mountPath"}
 """Lists that other webhooks may extend, with the key that identifies an entry."""
 
 
-@dataclass(slots=True)
-class Added:
-    """The added containers, by their place among the pod's own init containers.
-
-    `acquiring` and `closing` enclose those with the names in `covered`. Without any, they follow all of the pod's own.
-    """
-
-    before: list[Json] = field(default_factory=list)
-    acquiring: list[Json] = field(default_factory=list)
-    covered: Sequence[str] = ()
-    closing: list[Json] = field(default_factory=list)
-    after: list[Json] = field(default_factory=list)
-
-
-def place(spec: Json, added: Added, first: Sequence[str]) -> list[Json]:
-    """Return the init containers: those named in `first`, then the pod's others with the `added` ones.
-
-    Init containers of a service mesh are placed so that the added ones can reach Redis, unless `first` has them.
+def place(spec: Json, planned: Sequence[Json]) -> list[Json]:
+    """Return the `planned` init containers, each added one merged with the one that the pod has already.
 
     Raises `InvalidInput` if one of the pod's own containers has the name of an added one.
     """
-    ours = {each["name"]: each for each in (*added.before, *added.acquiring, *added.closing, *added.after)}
-    present: dict[str, Json] = {}
-    own: list[Json] = []
-    for container in named(spec, "initContainers", "spec."):
-        if not is_ours(container):
-            _refuse_name(container, ours)
-            own.append(container)
-        elif container["name"] in ours:
-            present[container["name"]] = container
-    for container in named(spec, "containers", "spec."):
-        _refuse_name(container, ours)
-
-    def settled(containers: Sequence[Json]) -> list[Json]:
-        return [completed(present.get(each["name"]), each) for each in containers]
-
+    ours = {container["name"]: container for container in planned if is_ours(container)}
+    own = own_init_containers(spec)
+    for container in (*own, *named(spec, "containers", "spec.")):
+        if container["name"] in ours:
+            raise InvalidInput(f"container {quoted(container['name'])} has a name that Konductor uses: give it another")
     if not ours:
         return own
-    leading, trailing = _ends(own, first)
-    ordinary = [container for container in own if container["name"] not in leading | trailing]
-    start = next((at for at, container in enumerate(ordinary) if container["name"] in added.covered), len(ordinary))
-    end = start + len(added.covered)
-    return [
-        *(container for container in own if container["name"] in leading),
-        *settled(added.before),
-        *ordinary[:start],
-        *settled(added.acquiring),
-        *ordinary[start:end],
-        *settled(added.closing),
-        *ordinary[end:],
-        *settled(added.after),
-        *(container for container in own if container["name"] in trailing),
-    ]
+    present = {each["name"]: each for each in named(spec, "initContainers", "spec.") if is_ours(each)}
+    return [completed(present.get(each["name"]), each) if each["name"] in ours else each for each in planned]
 
 
-def ordinary_init_containers(spec: Json, first: Sequence[str]) -> list[Json]:
-    """Return the pod's own init containers, without those that `place` moves to the beginning or the end."""
-    own = [container for container in named(spec, "initContainers", "spec.") if not is_ours(container)]
-    leading, trailing = _ends(own, first)
-    return [container for container in own if container["name"] not in leading | trailing]
+def own_init_containers(spec: Json) -> list[Json]:
+    """Return the pod's init containers without those of an earlier injection."""
+    return [container for container in named(spec, "initContainers", "spec.") if not is_ours(container)]
 
 
 def is_earlier_injection(spec: Json, image: str) -> bool:
@@ -105,24 +62,12 @@ def is_earlier_injection(spec: Json, image: str) -> bool:
     )
 
 
-def _ends(own: Sequence[Json], first: Sequence[str]) -> tuple[frozenset[str], frozenset[str]]:
-    """Return the names of the pod's own init containers that run before all added ones, and after all."""
-    mesh_first, mesh_last = mesh_positions({container["name"] for container in own})
-    leading = frozenset(mesh_first).union(first)
-    return leading, frozenset(mesh_last) - leading
-
-
 def is_ours(container: Json) -> bool:
     """Return whether Konductor added the container. Another webhook may have put a wrapper before its program."""
     path = "spec.initContainers."
     program = [*words(container, "command", path), *words(container, "args", path)]
     mounts = [mount.get("name") for mount in items(container, "volumeMounts", path)]
     return str(container["name"]).startswith(PREFIX) and PROGRAM in program and VOLUME_NAME in mounts
-
-
-def _refuse_name(container: Json, ours: Mapping[str, Json]) -> None:
-    if container["name"] in ours:
-        raise InvalidInput(f"container {quoted(container['name'])} has a name that Konductor uses: give it another")
 
 
 def completed(present: Json | None, ours: Json) -> Json:

@@ -11,6 +11,7 @@ from konductor_core.check.check import check_alone
 from konductor_core.errors import InvalidInput, KonductorError, Superseded, quoted
 from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.plan import Plan
 from konductor_core.pods.variables import TemplateVariables
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import items, mapping
@@ -146,7 +147,7 @@ def _warnings(where: Template, wanted: Coordination, maker: Json) -> list[str]:
         return found
     if overran := overrun(wanted, maker.get("activeDeadlineSeconds"), ends="the Job"):
         found.append(overran)
-    if wanted.adds_containers:
+    if Plan.of(wanted).adds_containers:
         found += _misjudged(maker)
     if several and wanted.arrives and wanted.arrive_on == "start" and maker.get("completionMode") != "Indexed":
         found.append(

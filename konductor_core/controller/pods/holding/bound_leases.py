@@ -36,12 +36,12 @@ class BoundLeases:
         """Record leases that the pod does not show yet. Redis may lose them while the pod's gate is being removed."""
         present = self._view.pod(pod.key)
         if present and present.uid == pod.uid and not present.ended:
-            self._holders[pod.key] = replace(pod, grants=tuple(grants))
+            self._holders[pod.key] = replace(pod, bound_leases=tuple(grants))
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if after is None or after.ended or (before and before.uid != after.uid):
             self._holders.pop(key, None)
-        if after and after.grants and not after.ended:
+        if after and after.bound_leases and not after.ended:
             self._holders.setdefault(key, after)  # a user's later edit changes no lease
 
     def records(self, key: ObjectRef) -> list[Record]:
@@ -51,7 +51,7 @@ class BoundLeases:
             # Users can write these annotations, and the controller's own rights reach every namespace.
             if not self._view.invites(key.namespace, pod.key.namespace):
                 continue
-            for acquire, grant in zip(pod.wanted.acquires, pod.grants, strict=True):
+            for acquire, grant in zip(pod.wanted.acquires, pod.bound_leases, strict=True):
                 ref = acquire.ref(pod.key.namespace)
                 if ref.parent == key and not self._has_lost(pod.uid, ref):
                     records.append(self._record(pod, ref, acquire.permits, grant))

@@ -68,7 +68,7 @@ class LeaseAudit:
     def compare_bound(self) -> None:
         """Compare the pods without a sidecar, because Redis may have lost their leases."""
         for key, pod in self._view.pods.items.items():
-            if pod.grants and pod.is_active:
+            if pod.bound_leases and pod.is_active:
                 self._queue.add(key)
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
@@ -83,7 +83,7 @@ class LeaseAudit:
         if has_changed and after.containers.keeper_has_restarted and _is_at_work(after):
             self._queue.add(key)
         has_new_gates = before is None or (before.uid, before.gates) != (after.uid, after.gates)
-        if has_new_gates and after.wanted.binds and _relies_on_leases(after):
+        if has_new_gates and after.is_bound and _relies_on_leases(after):
             self._queue.add(key)
 
     async def _work(self, key: ObjectRef) -> float | None:
@@ -97,15 +97,16 @@ class LeaseAudit:
                 return RESTORING if self._view.is_in_use(ref.namespace, ENABLED_LABEL) else None
             if not await self._account_for(pod, ref):
                 untraced.append(ref)
-        # An app that may release its leases itself, or that has just ended, lacks them for a good reason.
-        if wanted.sidecar and (not untraced or wanted.api or wanted.early_release or not _is_at_work(pod)):
-            return None
-        if wanted.sidecar and untraced_uid != pod.uid:
-            self._untraced[key] = pod.uid
-            return STATUS_DELAY
+        if not pod.is_bound:
+            # An app that may release its leases itself, or that has just ended, lacks them for a good reason.
+            if not untraced or wanted.api or wanted.early_release or not _is_at_work(pod):
+                return None
+            if untraced_uid != pod.uid:
+                self._untraced[key] = pod.uid
+                return STATUS_DELAY
         for ref in untraced:
             self._lost_leases.lose(pod, ref, "Redis no longer has it")
-        return BOUND_INTERVAL if wanted.binds else None
+        return BOUND_INTERVAL if pod.is_bound else None
 
     async def _account_for(self, pod: Pod, ref: ObjectRef) -> bool:
         """Pass on a pod's lease or its loss. Return False if the lease is missing, and the history does not say why."""

@@ -159,7 +159,7 @@ class LostLeases:
         elif event.type in {"expired", "force-released"}:
             for pod, lease in self._relying(key, event.holder or ""):
                 is_later = (event.until_ms or event.at_ms) > lease.since_ms  # an expiry has no token
-                if pod.wanted.binds and event.type == "expired":  # a recreated resource may have its lease again
+                if pod.is_bound and event.type == "expired":  # a recreated resource may have its lease again
                     self._doubt(pod)
                 elif event.token == lease.token or (not event.token and is_later):
                     self.lose(pod, key, cause_of(event))

@@ -12,7 +12,7 @@ from collections import Counter
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.errors import InvalidInput, KonductorError, Unavailable
+from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows.maintenance import pulse
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values.durations import MINUTE
@@ -93,7 +93,6 @@ class Pulse:
 
 def _acquires_in(pod: Pod | None) -> str:
     """Return the namespace in which a pod's sidecar renews permits; empty for none, and once it has ended."""
-    with suppress(InvalidInput):
-        if pod is not None and not pod.ended and (wanted := pod.coordination).acquires and wanted.sidecar:
-            return wanted.acquire_namespace or pod.key.namespace
-    return ""
+    if pod is None or pod.ended or not pod.wanted.acquires or pod.is_bound:
+        return ""
+    return pod.wanted.acquire_namespace or pod.key.namespace

@@ -135,14 +135,14 @@ class Reclaim:
         replaced = before is not None and after is not None and before.uid != after.uid
         if after is not None and not after.ended and not replaced:
             return
-        if self._is_running and before and before.grants and not before.ended:
+        if self._is_running and before and before.bound_leases and not before.ended:
             self._recorded.setdefault(key, set()).update(self._recorded_by(before))
         if self._holdings.of(key) or key in self._recorded:
             self._queue.add(key)
 
     def _recorded_by(self, pod: Pod) -> Iterator[Holding]:
         grace_ms = max(pod.grace_ms, SHORTEST_GRACE)
-        for ref, grant in zip(pod.acquires, pod.grants, strict=True):
+        for ref, grant in zip(pod.acquires, pod.bound_leases, strict=True):
             if self._view.invites(ref.namespace, pod.key.namespace):
                 yield Holding(ref, pod.names[ref.namespace], pod.key, pod.uid, grant.token, grace_ms=grace_ms)
 

@@ -52,7 +52,7 @@ class UnstartedHolders:
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         known = self._starts.get(key)
-        if after is None or not after.grants or not after.is_active or after.containers.has_sandbox:
+        if after is None or not after.bound_leases or not after.is_active or after.containers.has_sandbox:
             if self._starts.pop(key, None):
                 self._queue.forget(key)
         elif known is None or (known.pod.uid, known.pod.node) != (after.uid, after.node):

@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING, Final
 
@@ -23,6 +23,7 @@ from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, NotShared, Superseded, Unavailable
 from konductor_core.flows.acquisition import binding, parked
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED, Annotation
+from konductor_core.pods.plan import Custody
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.durations import MINUTE, SECOND, about
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
     from konductor_core.flows.acquisition.parked import Standing
     from konductor_core.flows.acquisition.permits import AcquireRequest
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.pods.coordination import Coordination
     from konductor_core.pods.grants import BoundLease
     from konductor_core.values.identity import ObjectRef
 
@@ -77,7 +77,6 @@ class _Asker:
     """
 
     pod: Pod
-    wanted: Coordination
     request: AcquireRequest
     order: tuple[int, int, str]
     state: str = ""
@@ -195,12 +194,12 @@ class ParkedRequests:
         if before is not None and (asker := self._asker(before.uid)):
             if after is None or after.uid != before.uid or not after.is_active:
                 self._forget(asker, cancels=self._is_invited(asker) or asker.state in {Code.QUEUED, Code.GRANTED})
-            elif asker.wanted.binds and SCHEDULING_GATE not in after.gates:
-                self._forget(asker, cancels=not after.grants)  # without grants, a user has removed the gate
+            elif asker.pod.is_bound and SCHEDULING_GATE not in after.gates:
+                self._forget(asker, cancels=not after.bound_leases)  # without grants, a user has removed the gate
             elif after.phase == "Running":
                 self._forget(asker, cancels=False)
             else:
-                asker.pod = after
+                asker.pod = replace(after, annotations=asker.pod.annotations)  # a later edit changes no request
                 if (before.gates, before.node) != (after.gates, after.node):  # it may ask, or has a new time limit
                     self.hear(asker.namespace, after.uid)
                     if asker.is_ready:
@@ -283,7 +282,7 @@ class ParkedRequests:
 
     async def _give_up(self, asker: _Asker, error: KonductorError) -> None:
         """Stop asking for a pod that has lost to other work."""
-        if not asker.wanted.binds:  # its own container ends with the exit code for that
+        if not asker.pod.is_bound:  # its own container ends with the exit code for that
             await self._store.run(parked.cancel(asker.request, "abandoned"))
             asker.state, asker.due = TAKEN, inf
         else:
@@ -332,13 +331,13 @@ class ParkedRequests:
         elif standing.state == Code.ABSENT:
             asker.due = inf
             self._on_news(asker.pod.key)
-        elif (timeout_ms := asker.wanted.acquire_timeout_ms) is not None and standing.age_ms >= timeout_ms:
+        elif (timeout_ms := asker.pod.wanted.acquire_timeout_ms) is not None and standing.age_ms >= timeout_ms:
             message = f"has waited {about(timeout_ms)} for {asker.request.what}, and waits on"
             await self._report(asker, "AcquireTimedOut", message)
 
     async def _limit_hold(self, asker: _Asker, age_ms: int) -> None:
         """Give the permits of a pod back if it has not been scheduled in time."""
-        what, timeout_ms = asker.request.what, asker.wanted.schedule_timeout_ms
+        what, timeout_ms = asker.request.what, asker.pod.wanted.schedule_timeout_ms
         if age_ms >= timeout_ms:
             await self._give_back(asker, f"was not scheduled within {about(timeout_ms)}")
             return
@@ -350,7 +349,7 @@ class ParkedRequests:
 
     async def _limit_start(self, asker: _Asker) -> None:
         """Give the permits of a scheduled pod back if its node is not ready, or does not begin to start it in time."""
-        pod, timeout_ms = asker.pod, asker.wanted.start_timeout_ms
+        pod, timeout_ms = asker.pod, asker.pod.wanted.start_timeout_ms
         asker.bound_at = asker.bound_at or self._now()
         if pod.node in self._nodes:
             await self._give_back(asker, f"is on node {pod.node}, which is not ready")
@@ -385,14 +384,11 @@ class ParkedRequests:
 
 def _asker_for(pod: Pod, installation: str) -> _Asker | None:
     """Return the asker for a pod, or None if the pod acquires nothing before it is scheduled, or has run already."""
-    mode = pod.annotations.get(Annotation.WAIT_MODE, "").strip()
-    is_asking = SCHEDULING_GATE in pod.gates if pod.wanted.binds else mode == "schedule"
+    is_asking = SCHEDULING_GATE in pod.gates if pod.is_bound else pod.plan.custody is Custody.PARKED
     if not is_asking or pod.phase not in {"", "Pending"} or not pod.is_active:
         return None
+    wanted, home = pod.wanted, pod.key.namespace
     try:
-        wanted, home = pod.coordination, pod.key.namespace
-        if not wanted.acquires:
-            return None
         hold = wanted.hold_holder(pod.job, pod.job_uid)
         request = parked.request_for(
             tuple(keys_of(each.ref(home)) for each in wanted.acquires),
@@ -400,9 +396,9 @@ def _asker_for(pod: Pod, installation: str) -> _Asker | None:
             holder_in(wanted.acquire_namespace or home, home, hold or wanted.holder_of(pod.key.name, pod.uid)),
             pod=pod.key.name,
             uid=pod.uid,
-            ttl_ms=UNBOUND_TTL if wanted.binds else wanted.ttl_ms,
+            ttl_ms=UNBOUND_TTL if pod.is_bound else wanted.ttl_ms,
             priority=wanted.priority,
-            job=pod.stamp.for_annotations(pod.uid, is_final=wanted.sidecar or pod.can_fail),
+            job=pod.stamp.for_annotations(pod.uid, is_final=pod.can_fail or not pod.is_bound),
             is_hold=bool(hold),
             role=pod.role,
             installation=installation,
@@ -411,7 +407,7 @@ def _asker_for(pod: Pod, installation: str) -> _Asker | None:
         log.warning("%s: cannot be scheduled: %s", pod.key, error)
         return None
     order = pod.created_ms, len(pod.version), pod.version
-    return _Asker(pod, wanted, request, order, is_ready=not (wanted.conditions or wanted.waits))
+    return _Asker(pod, request, order, is_ready=not (wanted.conditions or wanted.waits))
 
 
 def _asks(asker: _Asker) -> bool:

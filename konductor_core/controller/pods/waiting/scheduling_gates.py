@@ -26,6 +26,7 @@ from konductor_core.kube_client import Conflict, Missing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.grants import BoundLease, grant_annotations
+from konductor_core.pods.plan import Plan
 from konductor_core.storage.reply_codes import Code
 from konductor_core.supervision.superseded import are_superseded
 from konductor_core.values.durations import SECOND, about, rfc3339
@@ -141,7 +142,7 @@ class SchedulingGates:
     async def run(self) -> None:
         """Remove gates until cancelled."""
         for key, pod in self._waiting.items():
-            pod.may_be_bound = pod.wanted.binds
+            pod.may_be_bound = pod.first_seen.is_bound
             self._queue.add(key)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.permits.run())
@@ -183,9 +184,8 @@ class SchedulingGates:
         elif key not in self._waiting or self._waiting[key].uid != after.uid:
             self._end_wait(key)
             try:
-                wanted = after.coordination
-                if wanted.conditions and not wanted.is_unscheduled:  # its init containers do the rest
-                    wanted = replace(wanted, waits=(), acquires=())
+                gate = Plan.of(after.coordination, is_gated=True).gate
+                wanted = replace(after.wanted, waits=gate.waits, acquires=gate.acquires)
                 self._waiting[key] = _WaitingPod(after.uid, wanted, after.created_ms, after)
             except InvalidInput as error:
                 log.warning("%s: cannot be scheduled: %s", key, error)
@@ -218,7 +218,7 @@ class SchedulingGates:
         acquires, state = bool(pod.wanted.acquires), self.permits.state(pod.uid)
         if state == Code.SUPERSEDED:
             await self._fail(key, pod, SUPERSEDED, "the onConflict of a mutex has ended its request")
-        elif pod.wanted.binds and (state == Code.GRANTED or (state == Code.ABSENT and pod.may_be_bound)):
+        elif pod.first_seen.is_bound and (state == Code.GRANTED or (state == Code.ABSENT and pod.may_be_bound)):
             await self._bind(key, pod)
         elif not acquires or state == Code.ABSENT:  # else the waits had ended before the pod asked
             closed = [wait for wait in pod.wanted.waits if not await self._is_open(key, pod, wait)]
@@ -228,7 +228,7 @@ class SchedulingGates:
             if delays:
                 return min(delays)
             self.permits.ask(pod.uid)
-        if not acquires or (pod.wanted.sidecar and state in {Code.GRANTED, TAKEN}):
+        if not acquires or (not pod.first_seen.is_bound and state in {Code.GRANTED, TAKEN}):
             await self._remove_gate(key, pod)
         return None
 

@@ -45,7 +45,7 @@ class StrandedPods:
     def _lacks_node(self, pod: Pod) -> bool:
         if pod.node:
             return pod.node in self._nodes
-        return bool(pod.grants and pod.unschedulable)
+        return bool(pod.bound_leases and pod.unschedulable)
 
     def _node_changed(self, name: str, *_: object) -> None:
         for key, pod in self._view.pods.items.items():

@@ -1,0 +1,153 @@
+"""The plan of a pod: its steps in their order, the containers that its locks cover, and who keeps its leases. Pure.
+
+The webhook turns the plan into a scheduling gate and init containers. `koncli check`, local runs and the controller
+read the same plan. An admitted pod may have the init containers of an earlier release, so the controller takes those
+from the pod's spec, and makes the plan from the annotations that the webhook has recorded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum, auto
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.pods.meshes import mesh_positions
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from konductor_core.models.gate import Condition
+    from konductor_core.pods.coordination import Acquire, Arrive, Coordination, Wait
+    from konductor_core.values.shapes import Json
+
+__all__ = ["Custody", "GateSteps", "LeaseStep", "Plan", "is_sidecar"]
+
+
+class Custody(Enum):
+    """Who gets a pod's leases, and keeps them alive."""
+
+    KEEPER = auto()
+    """An init container acquires, and the keeper renews."""
+    PARKED = auto()
+    """The controller acquires with a parked request, and renews until the init container continues the leases."""
+    BOUND = auto()
+    """The controller acquires, and binds the leases to the pod, which has no sidecar. Nothing renews them."""
+
+
+class GateSteps(NamedTuple):
+    """What a pod waits for behind the scheduling gate, in this order. A pod without such steps gets no gate."""
+
+    conditions: tuple[Condition, ...] = ()
+    waits: tuple[Wait, ...] = ()
+    acquires: tuple[Acquire, ...] = ()
+
+
+class LeaseStep(Enum):
+    """A step among the init containers that concerns the pod's leases."""
+
+    ACQUIRE = auto()
+    SERVE_API = auto()
+    """The keeper starts, although the annotations acquire nothing."""
+    END_INIT = auto()
+    """The init containers that the leases cover have succeeded."""
+
+
+class Plan(NamedTuple):
+    """A pod passes its scheduling `gate`, takes the steps of `init`, runs its app, and arrives at its `end`."""
+
+    wanted: Coordination
+    gate: GateSteps
+    init: tuple[Wait | Arrive | LeaseStep | Json, ...]
+    """The steps of Konductor among the pod's own init containers."""
+    end: tuple[Arrive, ...]
+    custody: Custody | None
+    """None if the annotations acquire nothing."""
+    acquire_for: tuple[str, ...]
+    """The value of `acquire-for` that is in effect."""
+    covered: tuple[str, ...]
+    """The init containers that start under the leases."""
+    releases_after_init: bool
+    ordinary: tuple[Json, ...]
+    """The pod's own init containers, without those that `init-first` or a service mesh puts first or last."""
+
+    @classmethod
+    def of(cls, wanted: Coordination, init_containers: Sequence[Json] = (), *, is_gated: bool = False) -> Plan:
+        """Return the plan of a pod with these init containers of its own.
+
+        An admitted pod that `is_gated` without conditions got the gate for its waits and acquires. An edit of its
+        `wait-mode` must not let it pass, because it has no container that would wait.
+        """
+        gate = GateSteps(wanted.conditions)
+        if wanted.is_unscheduled or (is_gated and not wanted.conditions):
+            gate = GateSteps(wanted.conditions, wanted.waits, wanted.acquires)
+        custody = _custody(wanted)
+        # A pod without a sidecar acquires before it is scheduled, so its leases cover all containers.
+        acquire_for = ("*",) if custody is Custody.BOUND else wanted.acquire_for
+        first, ordinary, last = _split(init_containers, wanted.init_first)
+        names = [str(container.get("name")) for container in ordinary]
+        named = [place for place, name in enumerate(names) if acquire_for == ("*",) or name in acquire_for]
+        releases_after_init = bool(named) and set(acquire_for) <= set(names)
+        start, stop = min(named, default=len(names)), named[-1] + 1 if releases_after_init else len(names)
+        locked: list[LeaseStep | Json] = [*ordinary[start:stop]]
+        if wanted.keeper and not all(map(is_sidecar, ordinary[start:stop])):
+            locked.append(LeaseStep.END_INIT)
+        if custody in {Custody.KEEPER, Custody.PARKED}:
+            locked.insert(0, LeaseStep.ACQUIRE)
+        elif wanted.api:
+            locked.insert(0, LeaseStep.SERVE_API)
+        waits, arrivals = _waits_and_arrivals(() if gate.waits else wanted.waits, wanted)
+        return cls(
+            wanted,
+            gate,
+            init=(*first, *waits, *ordinary[:start], *locked, *ordinary[stop:], *arrivals, *last),
+            end=() if wanted.arrive_on == "start" else wanted.arrives,
+            custody=custody,
+            acquire_for=acquire_for,
+            covered=tuple(names[start:stop]),
+            releases_after_init=releases_after_init,
+            ordinary=tuple(ordinary),
+        )
+
+    @property
+    def adds_containers(self) -> bool:
+        """True if Konductor has steps among the init containers."""
+        return any(not isinstance(step, Mapping) for step in self.init)
+
+
+def is_sidecar(init_container: Json) -> bool:
+    """Tell if an init container runs for as long as its pod."""
+    return bool(init_container.get("restartPolicy") == "Always")
+
+
+def _custody(wanted: Coordination) -> Custody | None:
+    if not wanted.acquires:
+        return None
+    if not wanted.sidecar:
+        return Custody.BOUND
+    return Custody.PARKED if wanted.is_unscheduled else Custody.KEEPER
+
+
+def _split(containers: Sequence[Json], init_first: Sequence[str]) -> tuple[list[Json], list[Json], list[Json]]:
+    """Return the init containers that run before all steps of Konductor, the ordinary ones, and those after all."""
+    mesh_first, mesh_last = mesh_positions({str(container.get("name")) for container in containers})
+    first, ordinary, last = [], [], []
+    for container in containers:
+        name = str(container.get("name"))
+        if name in init_first or name in mesh_first:
+            first.append(container)
+        elif name in mesh_last:
+            last.append(container)
+        else:
+            ordinary.append(container)
+    return first, ordinary, last
+
+
+def _waits_and_arrivals(waits: Sequence[Wait], wanted: Coordination) -> tuple[list[Wait | Arrive], list[Arrive]]:
+    """Return the waits, and the later arrivals on start. A pod of a gang arrives just before it waits for the rest."""
+    arrivals = {arrive.id: arrive for arrive in wanted.arrives if wanted.arrive_on == "start"}
+    steps: list[Wait | Arrive] = []
+    for wait in waits:
+        if wait.id in arrivals:
+            steps.append(arrivals.pop(wait.id))
+        steps.append(wait)
+    return steps, [*arrivals.values()]
