@@ -50,8 +50,8 @@ from konductor_core.controller.pods.reporting.obstacles.reports import Obstacles
 from konductor_core.controller.pods.reporting.open_barriers import OpenBarriers
 from konductor_core.controller.pods.reporting.pod_failures import PodFailures
 from konductor_core.controller.pods.reporting.pod_origins import PodOrigins
+from konductor_core.controller.pods.stopping.start_timeout import UnstartedHolders
 from konductor_core.controller.pods.stopping.stop_requests import StopRequests
-from konductor_core.controller.pods.stopping.unstarted_holders import UnstartedHolders
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
 from konductor_core.controller.pods.waiting.wait_for.conditions import PodConditions
 from konductor_core.controller.tenants.disabled_users import DisabledUsers

@@ -94,16 +94,16 @@ class HoldLoop:
                     self._evict(pod, stop, stop.cause)
             # During each attempt to start, a local container counts as running. That must not restart the timeout.
             if seen.containers.stuck and (start := decisions.follow_start(self._starts.get(pod), seen, now)):
-                self._starts[pod], stop = decisions.stop_if_stuck(start, held, now)
-                if stop:
-                    await self._give_way(self._starts[pod], stop)
+                self._starts[pod], verdict = decisions.judge_start(start, held, now)
+                if verdict.action == "delete":
+                    await self._give_way(self._starts[pod])
 
-    async def _give_way(self, start: decisions.FailedStart, stop: decisions.Stop) -> None:
+    async def _give_way(self, start: decisions.FailedStart) -> None:
         """Delete a pod that cannot start, with those that share its fate."""
         stuck = {pod: pods.Pod.of(pod_body(pod)) for pod in self._starts if not pod.stopping}
         for pod, seen in stuck.items():
             if decisions.goes_with(start.pod, seen):
-                self._evict(pod, stop, "keeps permits from others and cannot start")
+                self._evict(pod, decisions.START_TIMED_OUT, "keeps permits from others and cannot start")
                 if decisions.has_never_run(seen):
                     await self._k.driver.run(holds.note_unstarted(seen.acquires, seen.hold, seen.uid))
 

@@ -1,4 +1,4 @@
-"""Decides when Konductor stops a pod, and when the hold of a Job ends. Pure.
+"""Decides when Konductor stops a pod or gives its permits back, and when the hold of a Job ends. Pure.
 
 The controller and the local runner gather the facts, and ask here. `controller.pods.stopping` carries out a
 `Stop` in a cluster, and `koncli.local.pods.pod.Pod.evict` in a local run.
@@ -6,10 +6,11 @@ The controller and the local runner gather the facts, and ask here. `controller.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
-from konductor_core.pods.annotations import LEASE_LOST, MAX_HOLD_EXCEEDED, SUPERSEDED
-from konductor_core.values.durations import SECOND, to_text
+from konductor_core.pods.annotations import LEASE_LOST, MAX_HOLD_EXCEEDED, SUPERSEDED, Annotation
+from konductor_core.pods.plan import Custody
+from konductor_core.values.durations import SECOND, about, to_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -80,16 +81,29 @@ def held_by(pod: Pod, statuses: Iterable[PermitStatus]) -> list[PermitStatus]:
     return [status for status in named if any(user.uid == pod.uid for lease in status.holders for user in lease.users)]
 
 
+START_TIMED_OUT: Final = Stop("StartTimedOut", is_marked=False)
+
+
 class FailedStart(NamedTuple):
-    """Since when a container of a pod fails to start, in seconds of any clock.
+    """Since when a `container` fails to start, in seconds of any clock. Without one, the pod lacks a node or a sandbox.
 
     `refusals` is the number of requests that the pod's objects had refused when it was first seen to hold them.
+    `has_pulled` is true once an Event has shown a pull of one of its images.
     """
 
     pod: Pod
     container: str
     since: float
     refusals: int | None = None
+    has_pulled: bool = False
+
+
+class Verdict(NamedTuple):
+    """A `cause` continues a sentence that begins with the pod. `left` is the time to its timeout, in seconds."""
+
+    action: Literal["keep", "give back", "delete"]
+    cause: str = ""
+    left: float | None = None
 
 
 def follow_start(known: FailedStart | None, pod: Pod, now: float) -> FailedStart | None:
@@ -102,15 +116,44 @@ def follow_start(known: FailedStart | None, pod: Pod, now: float) -> FailedStart
     return FailedStart(pod, container, now) if container else None
 
 
-def stop_if_stuck(start: FailedStart, held: Sequence[PermitStatus], now: float) -> tuple[FailedStart, Stop | None]:
-    """Decide about a pod that cannot start and has the `held` objects. Also return `start` for the next decision."""
-    start, is_needed = note_demand(start, held)
-    is_late = now - start.since >= start.pod.wanted.start_timeout_ms / SECOND
-    stop = Stop("StartTimedOut", is_marked=False) if is_late and is_needed and start.pod.containers.stuck else None
-    return start, stop
+def judge_start(
+    start: FailedStart, held: Sequence[PermitStatus], now: float, *, is_node_ready: bool = True
+) -> tuple[FailedStart, Verdict]:
+    """Decide about a pod that has the `held` objects. Also return `start` for the next decision.
+
+    The kubelet starts a container as soon as it can, whatever has become of the lease. So permits can go to others
+    only if an acquire container would still hold the pod back. Otherwise the pod must end first.
+    """
+    pod, (start, is_needed) = start.pod, _note_demand(start, held)
+    can_give_back = pod.plan.custody is Custody.PARKED and not start.container
+    if can_give_back and not is_node_ready:
+        return start, Verdict("give back", f"is on node {pod.node}, which is not ready")
+    if _makes_progress(start):
+        return start, Verdict("keep")
+    timeout_ms = pod.wanted.start_timeout_ms if pod.node or start.container else pod.wanted.schedule_timeout_ms
+    left = max(0.0, timeout_ms / SECOND - (now - start.since))
+    if left or not (can_give_back or is_needed):
+        return start, Verdict("keep", left=left)
+    return start, Verdict("give back" if can_give_back else "delete", _cause(start, about(timeout_ms)), left)
 
 
-def note_demand(start: FailedStart, held: Sequence[PermitStatus]) -> tuple[FailedStart, bool]:
+def _makes_progress(start: FailedStart) -> bool:
+    if start.container:
+        return not start.pod.containers.stuck  # the kubelet is making another attempt
+    return bool(start.pod.node) and (start.pod.containers.has_sandbox or start.has_pulled)
+
+
+def _cause(start: FailedStart, timeout: str) -> str:
+    if start.container:
+        return f"has not started within {timeout} ({Annotation.START_TIMEOUT})"
+    if start.pod.node:
+        cause = f"has no container on node {start.pod.node} after {timeout} ({Annotation.START_TIMEOUT})"
+        return cause if start.pod.is_bound else f"{cause}, perhaps for want of a volume or a network"
+    cause = f"was not scheduled within {timeout}"
+    return f"{cause} ({Annotation.SCHEDULE_TIMEOUT})" if start.pod.is_bound else cause
+
+
+def _note_demand(start: FailedStart, held: Sequence[PermitStatus]) -> tuple[FailedStart, bool]:
     """Tell if others wait for the `held` objects, or were refused them. Also return `start` for the next call."""
     if not held:
         return start, False

@@ -1,11 +1,8 @@
 """A pod with `acquire-for` is a holder from its acquire to its release, and at no other time."""
 
-from types import SimpleNamespace
-
 import pytest
 
 from konductor_core.controller.pods.holding.lease_audit import STATUS_DELAY
-from konductor_core.controller.pods.stopping import stuck_pods
 from konductor_core.pods.annotations import ACQUIRER, KEEPER, RELEASER
 from tests.controller.rules.replica import M, Replica, _without_sockets  # noqa: F401 - a fixture
 from tests.controller.rules.world import RUNS
@@ -76,8 +73,7 @@ async def test_no_stop_request_reaches_a_pod_after_its_release(world, spec, stag
 
 
 @pytest.mark.parametrize("stage", ["migrating", "crashed", "backing off", "backing off after a reboot", "released"])
-async def test_a_crashing_migration_gives_way_only_to_waiters_and_holds_until_its_pod_ends(world, stage, monkeypatch):
-    monkeypatch.setattr(stuck_pods, "time", SimpleNamespace(monotonic=lambda: world.now))
+async def test_a_crashing_migration_gives_way_only_to_waiters_and_holds_until_its_pod_ends(world, stage):
     await holding(world, stage)
     await world.wait(12)
     assert world.deleted() == []

@@ -3,7 +3,7 @@
 import pytest
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.stopping.unstarted_holders import INTERVAL
+from konductor_core.controller.pods.stopping.start_timeout import INTERVAL
 from konductor_core.controller.pods.waiting.parked_requests import SAME_HOLDER
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.pods.annotations import SCHEDULING_GATE

@@ -18,17 +18,18 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.stopping.unstarted_holders import has_pulled
+from konductor_core.controller.pods.stopping.start_timeout import judge_with_events
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, NotShared, Superseded, Unavailable
 from konductor_core.flows.acquisition import binding, parked
-from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED, Annotation
+from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.plan import Custody
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.durations import MINUTE, SECOND, about
 from konductor_core.values.guests import holder_in, not_shared
 from konductor_core.values.process import Owner
+from konductor_core.work.lifecycle.decisions import FailedStart
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -71,7 +72,7 @@ class _Asker:
 
     `state` is that of its request as of the last heartbeat, empty until the first. `due` is when to send the next one,
     or to ask if Redis has no request, by the clock of the event loop. `is_ready` once all waits have ended. `order` is
-    that in which the pods were created. `reported` has the messages of its Events. `bound_at` is when it was first
+    that in which the pods were created. `reported` has the messages of its Events. `scheduled_at` is when it was first
     seen with its grant and a node, and `has_pulled` is true once an Event has shown a pull of one of its images.
     Redis has no request any more for one that `has_bound_leases`.
     """
@@ -82,7 +83,7 @@ class _Asker:
     state: str = ""
     due: float = 0.0
     is_ready: bool = False
-    bound_at: float | None = None
+    scheduled_at: float | None = None
     has_pulled: bool = False
     has_bound_leases: bool = False
     reported: set[str] = field(default_factory=set)
@@ -318,10 +319,8 @@ class ParkedRequests:
         if standing.state == Code.GRANTED:
             if before != Code.GRANTED:
                 self._on_news(asker.pod.key)
-            if asker.pod.node:
-                await self._limit_start(asker)
-            elif not is_gated:
-                await self._limit_hold(asker, standing.age_ms)
+            if asker.pod.node or not is_gated:
+                await self._limit_start(asker, standing.age_ms)
         elif standing.state == Code.LOST:
             asker.state, asker.is_ready, asker.due = Code.ABSENT, True, 0.0
         elif standing.state == Code.ABSENT and not is_gated:
@@ -335,42 +334,30 @@ class ParkedRequests:
             message = f"has waited {about(timeout_ms)} for {asker.request.what}, and waits on"
             await self._report(asker, "AcquireTimedOut", message)
 
-    async def _limit_hold(self, asker: _Asker, age_ms: int) -> None:
-        """Give the permits of a pod back if it has not been scheduled in time."""
-        what, timeout_ms = asker.request.what, asker.pod.wanted.schedule_timeout_ms
-        if age_ms >= timeout_ms:
-            await self._give_back(asker, f"was not scheduled within {about(timeout_ms)}")
+    async def _limit_start(self, asker: _Asker, age_ms: int) -> None:
+        """Give the permits of a pod back if it gets no node in time, or its node does not start it."""
+        pod, what, waited = asker.pod, asker.request.what, age_ms / SECOND
+        if pod.node:
+            asker.scheduled_at = asker.scheduled_at or self._now()
+            waited = self._now() - asker.scheduled_at
+        start = FailedStart(pod, "", 0.0, has_pulled=asker.has_pulled)
+        start, verdict = await judge_with_events(
+            self._api, start, (), waited, is_node_ready=pod.node not in self._nodes
+        )
+        asker.has_pulled = start.has_pulled
+        if verdict.action == "give back":
+            await self._store.run(parked.cancel(asker.request, "unscheduled"))
+            asker.state, asker.due = TAKEN, inf
+            message = f"{verdict.cause}: {what} went to others; it queues when it starts"
+            await self._report(asker, "PermitsReturned", message)
             return
-        next_ms = timeout_ms if age_ms >= UNSCHEDULED else min(UNSCHEDULED, timeout_ms)
-        asker.due = min(asker.due, self._now() + (next_ms - age_ms) / SECOND)
-        if age_ms >= UNSCHEDULED:
-            message = f"holds {what} and is not scheduled: after {about(timeout_ms)} the permits go to others"
+        asker.due = min(asker.due, self._now() + (verdict.left or inf))
+        if not pod.node and age_ms < UNSCHEDULED:
+            asker.due = min(asker.due, self._now() + (UNSCHEDULED - age_ms) / SECOND)
+        elif not pod.node:
+            timeout = about(pod.wanted.schedule_timeout_ms)
+            message = f"holds {what} and is not scheduled: after {timeout} the permits go to others"
             await self._report(asker, "NotScheduled", message)
-
-    async def _limit_start(self, asker: _Asker) -> None:
-        """Give the permits of a scheduled pod back if its node is not ready, or does not begin to start it in time."""
-        pod, timeout_ms = asker.pod, asker.pod.wanted.start_timeout_ms
-        asker.bound_at = asker.bound_at or self._now()
-        if pod.node in self._nodes:
-            await self._give_back(asker, f"is on node {pod.node}, which is not ready")
-        elif pod.containers.has_sandbox or asker.has_pulled:
-            return
-        elif self._now() < (deadline := asker.bound_at + timeout_ms / SECOND):
-            asker.due = min(asker.due, deadline)
-        elif await has_pulled(self._api, pod):
-            asker.has_pulled = True
-        else:
-            await self._give_back(
-                asker,
-                f"has no container on node {pod.node} after {about(timeout_ms)} ({Annotation.START_TIMEOUT}), "
-                "perhaps for want of a volume or a network",
-            )
-
-    async def _give_back(self, asker: _Asker, cause: str) -> None:
-        await self._store.run(parked.cancel(asker.request, "unscheduled"))
-        asker.state, asker.due = TAKEN, inf
-        message = f"{cause}: {asker.request.what} went to others; it queues when it starts"
-        await self._report(asker, "PermitsReturned", message)
 
     async def _report(self, asker: _Asker, reason: str, message: str) -> None:
         if message not in asker.reported:

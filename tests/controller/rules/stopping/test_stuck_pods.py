@@ -1,11 +1,9 @@
 """A pod that cannot start is deleted after its `start-timeout`, if it holds permits that others need."""
 
-from types import SimpleNamespace
-
 import pytest
 
 from konductor_core import WouldBlock
-from konductor_core.controller.pods.stopping import stuck_pods
+from konductor_core.controller.pods.stopping.start_timeout import StuckPods
 from konductor_core.flows.reading.obstacles import Obstacle
 from tests.controller.rules.world import DELETING, RUNS, containers, pod_key
 
@@ -22,10 +20,9 @@ def news():
 
 
 @pytest.fixture
-def part(world, news, monkeypatch):
-    monkeypatch.setattr(stuck_pods, "time", SimpleNamespace(monotonic=lambda: world.now))
+def part(world, news):
     world.handle("mutex/m").define()
-    return stuck_pods.StuckPods(world.view, world.api, world.store, world.notices, news.append)
+    return StuckPods(world.view, world.api, world.store, world.notices, news.append)
 
 
 def stuck(world, name="p", *patches, **more):

@@ -8,21 +8,10 @@ from konductor_core.values.holds import HoldEnd, job_holder
 from konductor_core.values.identity import Kind
 from konductor_core.work.arrivals.jobs import Job
 from konductor_core.work.lifecycle import decisions
-from konductor_core.work.lifecycle.decisions import FailedStart, Stop
-from konductor_core.work.lifecycle.pods import Containers, Pod
-from tests.support.scenes import lease, mutex, permits
-
-RUNNING = Containers(has_started=True, app_runs=True, keeper_runs=True)
-
-
-def pod(**annotations):
-    asked = {"acquire_mutex": "m", "start_timeout": "10s", **annotations}
-    named = {f"konductor.io/{name.replace('_', '-')}": text for name, text in asked.items()}
-    metadata = {"name": "p", "namespace": "etl", "uid": "u", "annotations": named}
-    return Pod.of({"metadata": metadata, "spec": {"restartPolicy": "Never"}})
-
-
-STUCK = replace(pod(), containers=Containers(stuck="app"))
+from konductor_core.work.lifecycle.decisions import Stop
+from konductor_core.work.lifecycle.pods import Containers
+from tests.core.work.lifecycle.holders import RUNNING, pod
+from tests.support.scenes import lease, permits
 
 
 @pytest.mark.parametrize(
@@ -60,46 +49,6 @@ def test_replace_deletes_the_holder_whose_annotations_name_the_mutex(holder, win
     status = permits(Kind.MUTEX, "m", (lease("p", pod="p", uid="u", superseded_by=winner),))
     expected = Stop("Superseded", is_marked=True, cause="is superseded at mutex/m by new") if is_deleted else None
     assert decisions.stop_if_asked(holder, status, {"onConflict": on_conflict}) == expected
-
-
-@pytest.mark.parametrize(
-    "change, expected",
-    [
-        pytest.param({}, ("app", 1, 3), id="still stuck"),
-        pytest.param({"containers": Containers()}, ("app", 1, 3), id="another attempt"),
-        pytest.param({"containers": Containers(stuck="next")}, ("next", 5, None), id="another container"),
-        pytest.param({"uid": "later"}, ("app", 5, None), id="a stuck namesake"),
-        pytest.param({"uid": "later", "containers": Containers()}, None, id="a healthy namesake"),
-        pytest.param({"containers": RUNNING}, None, id="started"),
-        pytest.param({"phase": "Failed"}, None, id="ended"),
-        pytest.param({"deleting": True}, None, id="terminating"),
-    ],
-)
-def test_the_start_timeout_counts_for_one_container_of_one_pod(change, expected):
-    changed = replace(STUCK, **change)
-    start = decisions.follow_start(FailedStart(STUCK, "app", 1, 3), changed, 5)
-    assert start == (expected and FailedStart(changed, *expected))
-
-
-AWAITED, REFUSED = [mutex("m", "p", "rival")], [mutex("m", "p", counters={"refusals": 2})]
-
-
-@pytest.mark.parametrize(
-    "holder, held, now, refusals, expected",
-    [
-        pytest.param(STUCK, AWAITED, 11, None, (0, True), id="another waits"),
-        pytest.param(STUCK, AWAITED, 10.9, None, (0, False), id="too early"),
-        pytest.param(pod(), AWAITED, 11, None, (0, False), id="during an attempt"),
-        pytest.param(STUCK, [], 11, None, (None, False), id="holds nothing"),
-        pytest.param(STUCK, REFUSED, 11, None, (2, False), id="refusals before the first look"),
-        pytest.param(STUCK, REFUSED, 11, 2, (2, False), id="no refusal since"),
-        pytest.param(STUCK, REFUSED, 11, 0, (0, True), id="refusals since"),
-    ],
-)
-def test_a_stuck_pod_is_deleted_after_its_timeout_if_others_need_its_permits(holder, held, now, refusals, expected):
-    start, stop = decisions.stop_if_stuck(FailedStart(holder, "app", 1, refusals), held, now)
-    assert start.refusals == expected[0]
-    assert stop == (Stop("StartTimedOut", is_marked=False) if expected[1] else None)
 
 
 JOB = Job(namespace="etl", name="j", uid="0123456789", work="j")

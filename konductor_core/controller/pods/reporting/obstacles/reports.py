@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.pods.reporting.obstacles.refused_jobs import RefusedJobs
 from konductor_core.controller.pods.reporting.obstacles.shortages import Shortages
 from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPods
-from konductor_core.controller.pods.stopping.stuck_pods import StuckPods
+from konductor_core.controller.pods.stopping.start_timeout import StuckPods
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
 from konductor_core.explain.live.deadlock import quota_deadlocks
