@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Unavailable
+from konductor_core.controller.pods.reporting.notes import NotePublisher
 from konductor_core.flows.reading import origins
 from konductor_core.values.results import STOPPED, Result
 
@@ -16,9 +14,6 @@ if TYPE_CHECKING:
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.values.identity import ObjectRef
 
-REPEAT: Final = 25.0
-"""Seconds after which a namespace with pods is checked again, because Redis may have lost data."""
-
 
 class PodOrigins:
     """Follows the pods while it runs. A pod is published even if it is gone before its namespace has its turn."""
@@ -26,9 +21,7 @@ class PodOrigins:
     def __init__(self, view: View, store: Store) -> None:
         self._view = view
         self._store = store
-        self._pods: defaultdict[str, dict[str, Pod]] = defaultdict(dict)
-        """The pods by namespace, and by the name that they have there."""
-        self._queue = WorkQueue(self._publish, workers=2, spacing=1.0, longest_spacing=3.0, outages=(Unavailable,))
+        self._notes = NotePublisher(self._write, spacing=1.0, longest=3.0)
 
     async def run(self) -> None:
         """Publish until cancelled."""
@@ -36,7 +29,7 @@ class PodOrigins:
             self._pod_changed(key, None, pod)
         self._view.pods.listeners.append(self._pod_changed)
         try:
-            await self._queue.run()
+            await self._notes.run()
         finally:  # a standby would collect pods without end
             self._view.pods.listeners.remove(self._pod_changed)
 
@@ -47,12 +40,11 @@ class PodOrigins:
         if after is None or (before is not None and before.origin == after.origin):
             return
         for namespace, name in after.names.items():
-            known = self._pods[namespace].get(name)
-            self._pods[namespace][name] = replace(after, origin=after.origin.after(known.origin if known else None))
-            self._queue.add(namespace)
+            known = self._notes.get(namespace, name)
+            self._notes.put(namespace, name, replace(after, origin=after.origin.after(known.origin if known else None)))
 
-    async def _publish(self, namespace: str) -> float | None:
-        pods, published = dict(self._pods[namespace]), {}
+    async def _write(self, namespace: str, entries: dict[str, Pod]) -> None:
+        pods, published = dict(entries), {}
         for name, pod in pods.items():
             if self._view.invites(namespace, pod.key.namespace):
                 published[name] = pod.origin_in(namespace)
@@ -60,10 +52,5 @@ class PodOrigins:
             await self._store.run(origins.publish(namespace, published))
         for name, pod in pods.items():
             # A pod that has ended and vanished during the call still has its result to publish.
-            if self._view.pod(pod.key) is None and self._pods[namespace][name] is pod:
-                del self._pods[namespace][name]
-        if self._pods[namespace]:
-            return REPEAT
-        del self._pods[namespace]
-        self._queue.forget(namespace)
-        return None
+            if self._view.pod(pod.key) is None and entries[name] is pod:
+                del entries[name]

@@ -2,7 +2,8 @@
 
 import pytest
 
-from konductor_core.controller.pods.reporting.pod_origins import REPEAT, PodOrigins
+from konductor_core.controller.pods.reporting.notes import REPEAT
+from konductor_core.controller.pods.reporting.pod_origins import PodOrigins
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.protocol.steps import Command
 from konductor_core.flows.reading import origins

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from konductor_core.controller.pods.arrivals.ledger import places_of
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Unavailable
+from konductor_core.controller.pods.reporting.notes import NotePublisher
 from konductor_core.flows.reading import idle
 from konductor_core.flows.reading.idle import FinishedPod, IdleWork, SuspendedJob
 from konductor_core.flows.reading.obstacles import MOST
@@ -19,9 +18,6 @@ if TYPE_CHECKING:
 
 __all__ = ["IdleReports"]
 
-REPEAT: Final = 25.0
-"""Seconds after which a note is published again, so that it does not expire."""
-
 
 class IdleReports:
     """Follows the pods of a view, and the `jobs` that the controller watches."""
@@ -29,47 +25,31 @@ class IdleReports:
     def __init__(self, view: View, jobs: Table[ObjectRef, Job], store: Store) -> None:
         self._view = view
         self._store = store
-        self._suspended: dict[ObjectRef, SuspendedJob] = {}
-        self._finished: dict[ObjectRef, Pod] = {}
-        self._queue = WorkQueue(self._publish, workers=2, spacing=1.0, longest_spacing=3.0, outages=(Unavailable,))
+        self._notes = NotePublisher(self._write, spacing=1.0, longest=3.0)
+        self.run = self._notes.run
         jobs.listeners.append(self._job_changed)
         view.pods.listeners.append(self._pod_changed)
 
-    async def run(self) -> None:
-        """Publish until cancelled."""
-        for key in self._suspended:
-            self._queue.add(key.namespace)
-        for pod in self._finished.values():
-            self._queue.add(_namespace_of_leases(pod))
-        await self._queue.run()
-
     def _job_changed(self, key: ObjectRef, _before: Job | None, job: Job | None) -> None:
-        known = self._suspended.pop(key, None)
-        if job and job.is_suspended and job.is_active:
-            self._suspended[key] = SuspendedJob(job.name, _owed_by(job))
-        if known != self._suspended.get(key):
-            self._queue.add(key.namespace)
+        suspended = SuspendedJob(job.name, _owed_by(job)) if job and job.is_suspended and job.is_active else None
+        self._notes.put(key.namespace, str(key), suspended)
 
-    def _pod_changed(self, key: ObjectRef, _before: Pod | None, pod: Pod | None) -> None:
-        if known := self._finished.pop(key, None):
-            self._queue.add(_namespace_of_leases(known))
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
+        if before and before.lingering:
+            self._notes.put(_namespace_of_leases(before), str(key), None)
         if pod and pod.lingering and pod.is_active and pod.acquires and not pod.lease_use.has_released:
-            self._finished[key] = pod
-            self._queue.add(_namespace_of_leases(pod))
+            self._notes.put(_namespace_of_leases(pod), str(key), pod)
 
-    async def _publish(self, namespace: str) -> float | None:
-        jobs = [job for key, job in self._suspended.items() if key.namespace == namespace]
+    async def _write(self, namespace: str, entries: dict[str, SuspendedJob | Pod]) -> None:
+        jobs, pods = [], []
+        for entry in entries.values():
+            if isinstance(entry, SuspendedJob):
+                jobs.append(entry)
+            elif self._view.invites(namespace, entry.key.namespace):
+                pods.append(FinishedPod(entry.names[namespace], entry.lingering))
         jobs.sort(key=lambda job: not job.owes)  # the note has a limit, and only a gate can wait for the others
-        pods = []
-        for key, pod in self._finished.items():
-            if _namespace_of_leases(pod) == namespace and self._view.invites(namespace, key.namespace):
-                pods.append(FinishedPod(pod.names[namespace], pod.lingering))
         if not self._view.is_ending(namespace):
             await self._store.run(idle.publish(namespace, IdleWork(tuple(jobs), tuple(pods))))
-        if jobs or pods:
-            return REPEAT
-        self._queue.forget(namespace)
-        return None
 
 
 def _namespace_of_leases(pod: Pod) -> str:

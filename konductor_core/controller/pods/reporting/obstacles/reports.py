@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.controller.pods.reporting.notes import NotePublisher
 from konductor_core.controller.pods.reporting.obstacles.refused_jobs import RefusedJobs
 from konductor_core.controller.pods.reporting.obstacles.shortages import Shortages
 from konductor_core.controller.pods.reporting.obstacles.stranded_pods import StrandedPods
@@ -33,8 +33,6 @@ __all__ = ["Obstacles"]
 
 INTERVAL: Final = 3.0
 """Seconds between two checks of a namespace with obstacles."""
-REPEAT: Final = 25.0
-"""Seconds after which unchanged obstacles are published again."""
 
 
 class Obstacles:
@@ -53,7 +51,7 @@ class Obstacles:
         self._jobs = RefusedJobs(api, stalls, self._refused)
         self._shortages = Shortages(view, api, store, notices, stalls, jobs=self._jobs)
         self._stranded = StrandedPods(view, nodes, self._queue.add)
-        self._published: dict[str, tuple[list[Obstacle], float]] = {}
+        self._notes = NotePublisher(self._write, spacing=0.0, longest=0.0)  # the checks set the pace
 
     async def run(self) -> None:
         """Check until cancelled."""
@@ -62,6 +60,7 @@ class Obstacles:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._jobs.run())
             tasks.create_task(self._queue.run())
+            tasks.create_task(self._notes.run())
             tasks.create_task(self._shortages.run())
 
     def _refused(self, namespace: str) -> None:
@@ -71,17 +70,17 @@ class Obstacles:
     async def _work(self, namespace: str) -> float | None:
         found = [*await self._jobs.check(namespace), *await self._pods.check(namespace)]
         found += self._stranded.check(namespace)
-        before, due = self._published.get(namespace, ([], 0.0))
-        if found != before or (found and due < time.monotonic()):
-            await self._store.run(obstacles.publish(namespace, found))
-            self._published[namespace] = found, time.monotonic() + REPEAT
-            if any(each.is_quota for each in found):
-                await self._report_deadlocks(namespace)
+        self._notes.put(namespace, "all", found or None)
         if found or self._jobs.concerns(namespace):
             return INTERVAL
-        self._published.pop(namespace, None)
         self._queue.forget(namespace)
         return None
+
+    async def _write(self, namespace: str, entries: dict[str, list[Obstacle]]) -> None:
+        found = entries.get("all", [])
+        await self._store.run(obstacles.publish(namespace, found))
+        if any(each.is_quota for each in found):
+            await self._report_deadlocks(namespace)
 
     async def _report_deadlocks(self, namespace: str) -> None:
         graph = WaitGraph(await self._store.run(read_scene(namespace)))

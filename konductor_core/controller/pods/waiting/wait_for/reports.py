@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from typing import TYPE_CHECKING, Final
+from collections import Counter
+from typing import TYPE_CHECKING
 
-from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.errors import Unavailable
+from konductor_core.controller.pods.reporting.notes import NotePublisher
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.gates.wait_for import has_changed
@@ -22,9 +21,6 @@ if TYPE_CHECKING:
 
 __all__ = ["WaitReports"]
 
-REPEAT: Final = 25.0
-"""Seconds after which a note is published again, so that it does not expire."""
-
 
 class WaitReports:
     """Reports each change in the states for which a pod waits."""
@@ -32,21 +28,15 @@ class WaitReports:
     def __init__(self, store: Store, notices: Notices) -> None:
         self._store = store
         self._notices = notices
-        self._pods: defaultdict[str, dict[str, GatedPod]] = defaultdict(dict)
         self._events: Counter[ObjectRef] = Counter()
-        self._queue = WorkQueue(self._publish, workers=2, spacing=0.2, longest_spacing=2.0, outages=(Unavailable,))
-
-    async def run(self) -> None:
-        """Publish until cancelled."""
-        await self._queue.run()
+        self._notes = NotePublisher(self._write, spacing=0.2, longest=2.0)
+        self.run = self._notes.run
 
     async def tell(self, pod: Pod, unmet: Sequence[Unmet]) -> None:
         """Report the conditions that a pod waits for now."""
         namespace, name = pod.key.namespace, pod.key.name
-        before = self._pods[namespace].get(name)
-        self._pods[namespace][name] = GatedPod(name, pod.created_ms, tuple(unmet))
-        if before != self._pods[namespace][name]:
-            self._queue.add(namespace)
+        before = self._notes.get(namespace, name)
+        self._notes.put(namespace, name, GatedPod(name, pod.created_ms, tuple(unmet)))
         if before and not has_changed(before.unmet, unmet):
             return
         self._events[pod.key] += 1
@@ -59,16 +49,10 @@ class WaitReports:
     def forget(self, key: ObjectRef) -> None:
         """Take a pod out of the note of its namespace."""
         self._events.pop(key, None)
-        if self._pods.get(key.namespace, {}).pop(key.name, None):
-            self._queue.add(key.namespace)
+        self._notes.put(key.namespace, key.name, None)
 
-    async def _publish(self, namespace: str) -> float | None:
-        await self._store.run(gated_pods.publish(namespace, [*self._pods[namespace].values()]))
-        if self._pods[namespace]:
-            return REPEAT
-        del self._pods[namespace]
-        self._queue.forget(namespace)
-        return None
+    async def _write(self, namespace: str, pods: dict[str, GatedPod]) -> None:
+        await self._store.run(gated_pods.publish(namespace, [*pods.values()]))
 
 
 def _message(unmet: Sequence[Unmet], namespace: str) -> str:
