@@ -1,9 +1,11 @@
-"""The one place where the controller stops a pod. `work.lifecycle` decides when."""
+"""The one place where the controller stops a pod: by a deletion, a deadline or a failed status."""
 
 from contextlib import suppress
 
+from konductor_core.errors import Superseded
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing
-from konductor_core.pods.annotations import STOPPED
+from konductor_core.pods.annotations import STOPPED, SUPERSEDED
+from konductor_core.values.durations import rfc3339
 from konductor_core.work.arrivals.attempts import PASSED_DEADLINE
 from konductor_core.work.lifecycle.decisions import Stop
 from konductor_core.work.lifecycle.pods import Pod
@@ -32,3 +34,15 @@ async def expire_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> str:
     except ApiError as error:  # an admission webhook chooses its own HTTP status
         return str(error)
     return ""
+
+
+async def fail_gated_pod(api: KubernetesClient, pod: Pod, reason: str, message: str, now_ms: int) -> Pod:
+    """Fail a pod that has no kubelet yet, and return it. Raises `Missing`, and `Conflict` if the pod has changed."""
+    why, now = {"reason": reason, "message": message[:1_000]}, rfc3339(now_ms)
+    condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": now, **why}  # kubectl shows it
+    status: dict[str, object] = {"phase": "Failed", "conditions": [condition], **why}
+    if reason == SUPERSEDED:
+        # With this exit code, the Job's `podFailurePolicy` treats the pod as it would with a sidecar.
+        end = {"terminated": {"exitCode": Superseded.exit_code, "finishedAt": now, **why}}
+        status["containerStatuses"] = [{"name": pod.first_container, "state": end, "started": False}]
+    return Pod.of(await api.patch(pod.key, {"status": status}, version=pod.version, part="status"))

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from konductor_core.pods.grants import BoundLease
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["TAKEN", "ParkedRequests"]
+__all__ = ["BOUND", "TAKEN", "ParkedRequests"]
 
 log = logging.getLogger(__name__)
 
@@ -62,6 +62,8 @@ UNSCHEDULED: Final = MINUTE
 """Time after a grant in which a pod is usually scheduled, in ms."""
 TAKEN: Final = "taken"
 """State of a pod that has continued its lease, or will ask by itself."""
+BOUND: Final = "bound"
+"""State of a pod whose leases are bound to it. Redis has no request for it any more."""
 UNBOUND_TTL: Final = MINUTE
 """Time in ms for which the grant of a pod without a sidecar waits for a controller to bind it."""
 
@@ -74,7 +76,6 @@ class _Asker:
     or to ask if Redis has no request, by the clock of the event loop. `is_ready` once all waits have ended. `order` is
     that in which the pods were created. `reported` has the messages of its Events. `scheduled_at` is when it was first
     seen with its grant and a node, and `has_pulled` is true once an Event has shown a pull of one of its images.
-    Redis has no request any more for one that `has_bound_leases`.
     """
 
     pod: Pod
@@ -85,7 +86,6 @@ class _Asker:
     is_ready: bool = False
     scheduled_at: float | None = None
     has_pulled: bool = False
-    has_bound_leases: bool = False
     reported: set[str] = field(default_factory=set)
 
     @property
@@ -162,10 +162,9 @@ class ParkedRequests:
             owner = Owner(asker.pod.key.name, uid, installation=self._view.installation)
             flow = binding.bind(request.objects, request.holder, owner, asker.pod.grace_ms, request.request)
             leases = await self._store.run(flow)
-        asker.has_bound_leases = bool(leases)
         if leases:
-            asker.state, asker.due = Code.GRANTED, inf
-        elif asker.state == Code.GRANTED:
+            asker.state, asker.due = BOUND, inf
+        elif asker.state in {Code.GRANTED, BOUND}:
             asker.state, asker.is_ready, asker.due = Code.ABSENT, True, self._now() + SAME_HOLDER
             self._queue.add(asker.namespace)
         return leases
@@ -194,7 +193,9 @@ class ParkedRequests:
             return
         if before is not None and (asker := self._asker(before.uid)):
             if after is None or after.uid != before.uid or not after.is_active:
-                self._forget(asker, cancels=self._is_invited(asker) or asker.state in {Code.QUEUED, Code.GRANTED})
+                self._forget(
+                    asker, cancels=self._is_invited(asker) or asker.state in {Code.QUEUED, Code.GRANTED, BOUND}
+                )
             elif asker.pod.is_bound and SCHEDULING_GATE not in after.gates:
                 self._forget(asker, cancels=not after.bound_leases)  # without grants, a user has removed the gate
             elif after.phase == "Running":
@@ -305,7 +306,7 @@ class ParkedRequests:
                 asker.due = 0.0
             raise
         for asker, standing in zip(askers, standings, strict=True):
-            if asker.has_bound_leases or asker.state == Code.SUPERSEDED:  # only its gate is left to deal with
+            if asker.state in {BOUND, Code.SUPERSEDED}:  # only its scheduling gate is left to deal with
                 asker.due = inf
                 continue
             look = standing.look_ms / SECOND if standing.look_ms >= 0 else HEARTBEAT

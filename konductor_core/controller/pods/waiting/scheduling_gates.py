@@ -1,11 +1,7 @@
-"""Scheduling gates: a pod with `wait-mode: schedule` is scheduled when everything has opened and it has its permits.
+"""Removes a pod's scheduling gate after the steps in its plan: conditions, latches, permits.
 
-Until then it uses no resources. No kubelet can fail such a pod, so the controller does when a wait fails, unless the
-pod always restarts. After a timeout it fails only the pod of a CronJob, which would hold up all later runs.
-
-In either mode, the conditions of `wait-for` must be met before the pod asks for permits or is scheduled.
-
-A pod without a sidecar starts as soon as its gate is gone. So only leases that are bound to it remove that gate.
+Until then the pod uses no resources. No kubelet can fail such a pod, so the controller does when a wait fails, unless
+the pod always restarts. After a timeout it fails only the pod of a CronJob, which would hold up all later runs.
 """
 
 from __future__ import annotations
@@ -13,23 +9,25 @@ from __future__ import annotations
 import asyncio
 import logging
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+from math import inf
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.controller.datastore.store import keys_of
-from konductor_core.controller.pods.waiting.parked_requests import TAKEN, ParkedRequests
+from konductor_core.controller.pods.stopping.stopping import fail_gated_pod
+from konductor_core.controller.pods.waiting.parked_requests import BOUND, TAKEN, ParkedRequests
 from konductor_core.controller.watches.view import Pod
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.errors import InvalidInput, Superseded
+from konductor_core.errors import InvalidInput
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import Conflict, Missing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.grants import BoundLease, grant_annotations
-from konductor_core.pods.plan import Plan
+from konductor_core.pods.plan import GateSteps, Plan
 from konductor_core.storage.reply_codes import Code
 from konductor_core.supervision.superseded import are_superseded
-from konductor_core.values.durations import SECOND, about, rfc3339
+from konductor_core.values.durations import SECOND, about
 from konductor_core.values.identity import Kind
 from konductor_core.work.arrivals.schedules import cron_job_of
 
@@ -46,7 +44,6 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
-    from konductor_core.pods.coordination import Coordination, Wait
     from konductor_core.values.identity import ObjectRef
 
 __all__ = ["SchedulingGates"]
@@ -61,21 +58,29 @@ RESYNC_INTERVAL: Final = 600.0
 
 @dataclass(slots=True)
 class _WaitingPod:
-    """A pod with Konductor's scheduling gate.
+    """A pod with Konductor's scheduling gate. Its annotations count as they were when it was `first_seen`."""
 
-    `since_ms` is its creation. `cycles` has the last opened cycle of each barrier at the first check. `reported` has
-    the messages of its Events. `counted_at` has the objects that may count it as a waiter. The annotations count
-    as they were when the pod was `first_seen`. One that `may_be_bound` has waited under an earlier leader.
-    """
-
-    uid: str
-    wanted: Coordination
-    since_ms: int
     first_seen: Pod
-    may_be_bound: bool = False
+    gate: GateSteps
+    is_inherited: bool = False
+    """True for a pod without a sidecar whose leases an earlier leader may have bound."""
     cycles: dict[ObjectRef, int] = field(default_factory=dict)
+    """The last opened cycle of each barrier at the first check."""
     reported: set[str] = field(default_factory=set)
     counted_at: set[ObjectRef] = field(default_factory=set)
+    """The latches that may count the pod as a waiter."""
+
+    @property
+    def uid(self) -> str:
+        return self.first_seen.uid
+
+
+class _Pending(NamedTuple):
+    """A latch, or all unmet conditions. The `text` continues "has waited 5m for"."""
+
+    target: ObjectRef
+    text: str
+    timeout_ms: int | None
 
 
 class _Phase(NamedTuple):
@@ -119,7 +124,7 @@ class SchedulingGates:
         self._store = store
         self._notices = notices
         self._waited = waited
-        self._queue = object_queue(self._work, workers=8, spacing=0.02)
+        self._queue = object_queue(self._check, workers=8, spacing=0.02)
         self._conditions = conditions
         conditions.listeners.append(self._queue.add)
         self.permits = ParkedRequests(view, api, store, notices, self._queue.add, nodes=nodes)
@@ -142,7 +147,7 @@ class SchedulingGates:
     async def run(self) -> None:
         """Remove gates until cancelled."""
         for key, pod in self._waiting.items():
-            pod.may_be_bound = pod.first_seen.is_bound
+            pod.is_inherited = pod.first_seen.is_bound
             self._queue.add(key)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.permits.run())
@@ -173,9 +178,9 @@ class SchedulingGates:
 
     def _queue_waiters(self, parent: ObjectRef, unchanged: Container[str] = ()) -> None:
         for pod, waiting in self._waiting.items():
-            for wait in waiting.wanted.waits:
+            for wait in waiting.gate.waits:
                 target = wait.ref(pod.namespace)
-                if target.parent == parent and (target.key or waiting.wanted.run) not in unchanged:
+                if target.parent == parent and (target.key or waiting.first_seen.wanted.run) not in unchanged:
                     self._queue.add(pod)
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
@@ -184,9 +189,7 @@ class SchedulingGates:
         elif key not in self._waiting or self._waiting[key].uid != after.uid:
             self._end_wait(key)
             try:
-                gate = Plan.of(after.coordination, is_gated=True).gate
-                wanted = replace(after.wanted, waits=gate.waits, acquires=gate.acquires)
-                self._waiting[key] = _WaitingPod(after.uid, wanted, after.created_ms, after)
+                self._waiting[key] = _WaitingPod(after, Plan.of(after.coordination, is_gated=True).gate)
             except InvalidInput as error:
                 log.warning("%s: cannot be scheduled: %s", key, error)
                 return
@@ -208,67 +211,52 @@ class SchedulingGates:
             for target in pod.counted_at:
                 await self._store.run(upkeep.drop_waiter(keys_of(target), pod.uid))
 
-    async def _work(self, key: ObjectRef) -> float | None:
-        """Check one pod; return the seconds until the next check, or None."""
+    async def _check(self, key: ObjectRef) -> float | None:
+        """Take one pod through its steps; return the seconds until the next check, or None."""
         await self._drop_waiters(key)
         pod = self._waiting.get(key)
         if pod is None:
             self._queue.forget(key)
             return None
-        acquires, state = bool(pod.wanted.acquires), self.permits.state(pod.uid)
-        if state == Code.SUPERSEDED:
-            await self._fail(key, pod, SUPERSEDED, "the onConflict of a mutex has ended its request")
-        elif pod.first_seen.is_bound and (state == Code.GRANTED or (state == Code.ABSENT and pod.may_be_bound)):
-            await self._bind(key, pod)
-        elif not acquires or state == Code.ABSENT:  # else the waits had ended before the pod asked
-            closed = [wait for wait in pod.wanted.waits if not await self._is_open(key, pod, wait)]
-            delays = [await self._report_late(key, pod, closed)] if closed else []
-            if (delay := await self._await_conditions(key, pod)) is not None:
-                delays.append(delay)
-            if delays:
-                return min(delays)
-            self.permits.ask(pod.uid)
-        if not acquires or (not pod.first_seen.is_bound and state in {Code.GRANTED, TAKEN}):
-            await self._remove_gate(key, pod)
+        request = self.permits.state(pod.uid)
+        # A pod that may have a request or leases has passed steps 1 and 2 for good: its barrier may have closed again.
+        if not pod.gate.acquires or (request == Code.ABSENT and not pod.is_inherited):
+            # 1. Conditions.
+            unmet = await self._unmet_conditions(pod)
+            # 2. Latches. They count the pod as a waiter, and may fail it, also while conditions are unmet.
+            closed = await self._closed_latches(key, pod)
+            if unmet or closed:
+                delay = CHECK_INTERVAL if closed else RESYNC_INTERVAL
+                return min(delay, await self._enforce_timeouts(key, pod, [*closed, *unmet]))
+        # 3. Permits.
+        leases = await self._secure_permits(key, pod, request)
+        # 4. The scheduling gate.
+        if leases is not None and await self._remove_gate(key, pod, leases):
+            await self._record_wait(key, pod)
         return None
 
-    async def _bind(self, key: ObjectRef, pod: _WaitingPod) -> None:
-        """Remove the gate of a pod without a sidecar, if Redis confirms at this moment that the pod has its leases."""
-        leases = await self.permits.bind(pod.uid)
-        if leases:
-            for listener in self.binding:
-                listener(pod.first_seen, leases)
-            await self._remove_gate(key, pod, leases)
-        elif pod.may_be_bound:
-            pod.may_be_bound = False
-            self._queue.add(key)
-
-    async def _await_conditions(self, key: ObjectRef, pod: _WaitingPod) -> float | None:
-        """Return the seconds until the next check of a pod's `wait-for`, or None if the pod has passed it."""
-        if not pod.wanted.conditions:
-            return None
-        if self._waiting.get(key) is not pod:  # it has ended during this check
-            return 0.0
-        unmet = await self._conditions.unmet(pod.first_seen)
+    async def _unmet_conditions(self, pod: _WaitingPod) -> list[_Pending]:
+        unmet = await self._conditions.unmet(pod.first_seen) if pod.gate.conditions else []
         if not unmet:
-            return None
-        if (timeout_ms := pod.wanted.conditions_timeout_ms) is None:
-            return RESYNC_INTERVAL
-        left_ms = pod.since_ms + timeout_ms - await self._store.now_ms(key.namespace)
-        if left_ms > 0:
-            return min(RESYNC_INTERVAL, left_ms / SECOND)
-        names = ", ".join(condition.check.ref.relative_to(key.namespace) for condition in unmet)
-        await self._time_out(key, pod, unmet[0].check.ref, f"has waited {about(timeout_ms)} for {names}")
-        return RESYNC_INTERVAL
+            return []
+        names = ", ".join(condition.check.ref.relative_to(pod.first_seen.key.namespace) for condition in unmet)
+        return [_Pending(unmet[0].check.ref, names, pod.first_seen.wanted.conditions_timeout_ms)]
 
-    async def _is_open(self, key: ObjectRef, pod: _WaitingPod, wait: Wait) -> bool:
-        target = await self._store.resolve(wait.ref(key.namespace), pod.wanted.run)
+    async def _closed_latches(self, key: ObjectRef, pod: _WaitingPod) -> list[_Pending]:
+        closed = []
+        for wait in pod.gate.waits:
+            target = await self._store.resolve(wait.ref(key.namespace), pod.first_seen.wanted.run)
+            if not await self._is_open(key, pod, target):
+                closed.append(_Pending(target, f"{target.id}, which has not opened", wait.timeout_ms))
+        return closed
+
+    async def _is_open(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
         latch = await self._store.run(upkeep.latch(keys_of(target)))
         if latch is not None and latch.phase == "Failed":
             message = f"{target.id} has failed: {latch.reason}"
             await self._report(key, pod, target, "WaitFailed", message)
             await self._fail(key, pod, "WaitFailed", message)
-        if latch is not None and latch.is_open(pod.since_ms, pod.cycles.setdefault(target, latch.last_cycle)):
+        if latch and latch.is_open(pod.first_seen.created_ms, pod.cycles.setdefault(target, latch.last_cycle)):
             pod.counted_at.discard(target)  # opening has ended all its waits
             return True
         if self._waiting.get(key) is pod:  # else it has ended during this check
@@ -276,25 +264,74 @@ class SchedulingGates:
             await self._store.run(upkeep.count_waiter(keys_of(target), key.name, pod.uid))
         return False
 
-    async def _report_late(self, key: ObjectRef, pod: _WaitingPod, closed: list[Wait]) -> float:
-        """Report the waits that have passed their timeout; return the seconds until the next check."""
-        waited = await self._store.now_ms(key.namespace) - pod.since_ms
-        left = CHECK_INTERVAL
-        for wait in closed:
-            if wait.timeout_ms is None:
-                continue
-            if waited < wait.timeout_ms:
-                left = min(left, (wait.timeout_ms - waited) / SECOND)
-                continue
-            target = await self._store.resolve(wait.ref(key.namespace), pod.wanted.run)
-            message = f"has waited {about(wait.timeout_ms)} for {target.id}, which has not opened"
-            await self._time_out(key, pod, target, message)
-        return left
+    async def _secure_permits(self, key: ObjectRef, pod: _WaitingPod, request: str) -> Sequence[BoundLease] | None:
+        """Return None while the pod lacks its permits, and else the leases that are bound to it, if any."""
+        if not pod.gate.acquires:
+            return ()
+        if request == Code.SUPERSEDED:
+            await self._fail(key, pod, SUPERSEDED, "the onConflict of a mutex has ended its request")
+        elif request == Code.ABSENT and not pod.is_inherited:
+            self.permits.ask(pod.uid)
+        elif not pod.first_seen.is_bound:
+            return () if request in {Code.GRANTED, TAKEN} else None  # its acquire container has the last word
+        elif request in {Code.GRANTED, BOUND, Code.ABSENT}:
+            return await self._bind(key, pod)
+        return None
 
-    async def _time_out(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, message: str) -> None:
-        await self._report(key, pod, target, "WaitTimedOut", message)
-        if await self._is_of_cron_job(key):
-            await self._fail(key, pod, "WaitTimedOut", message)
+    async def _bind(self, key: ObjectRef, pod: _WaitingPod) -> Sequence[BoundLease] | None:
+        """Let Redis confirm the leases of a pod without a sidecar: only its scheduling gate holds that pod back."""
+        if leases := await self.permits.bind(pod.uid):
+            for listener in self.binding:
+                listener(pod.first_seen, leases)
+            return leases
+        if pod.is_inherited:  # it had no leases, so it begins with step 1
+            pod.is_inherited = False
+            self._queue.add(key)
+        return None
+
+    async def _remove_gate(self, key: ObjectRef, pod: _WaitingPod, leases: Sequence[BoundLease]) -> bool:
+        """Remove Konductor's scheduling gate and record the `leases`; return whether that was done. Needs no Redis."""
+        found = self._view.pod(key)
+        if found is None or found.uid != pod.uid or SCHEDULING_GATE not in found.gates:
+            return False
+        others = [{"name": gate} for gate in found.gates if gate != SCHEDULING_GATE]
+        patch: dict[str, Any] = {"spec": {"schedulingGates": others}}
+        if leases:
+            patch["metadata"] = {"annotations": grant_annotations(leases)}
+        try:
+            body = await self._api.patch(key, patch, version=found.version)
+        except Missing:
+            return False
+        except Conflict:  # the pod has changed since the view saw it
+            present = await self._api.get(key)
+            self._view.pods.put_reply(key, None if present is None else Pod.of(present), earlier=found)
+            self._queue.add(key)
+            return False
+        self._view.pods.put_reply(key, Pod.of(body), earlier=found)
+        return True
+
+    async def _record_wait(self, key: ObjectRef, pod: _WaitingPod) -> None:
+        waited_ms = await self._store.now_ms(key.namespace) - pod.first_seen.created_ms
+        self._waited.observe(max(0, waited_ms) / SECOND)
+        objects = [target.id for target in (*pod.gate.waits, *pod.gate.acquires)]
+        ended = ", ".join([*map(str, pod.gate.conditions), *objects])
+        log.info("%s: scheduling gate removed after %s: it has waited for %s", key, about(waited_ms), ended)
+
+    async def _enforce_timeouts(self, key: ObjectRef, pod: _WaitingPod, pending: Sequence[_Pending]) -> float:
+        """Report the waits that have passed their timeout; return the seconds until the next timeout."""
+        left = inf
+        for target, text, timeout_ms in pending:
+            if timeout_ms is None:
+                continue
+            left_ms = pod.first_seen.created_ms + timeout_ms - await self._store.now_ms(key.namespace)
+            if left_ms > 0:
+                left = min(left, left_ms / SECOND)
+                continue
+            message = f"has waited {about(timeout_ms)} for {text}"
+            await self._report(key, pod, target, "WaitTimedOut", message)
+            if await self._is_of_cron_job(key):
+                await self._fail(key, pod, "WaitTimedOut", message)
+        return left
 
     async def _is_of_cron_job(self, key: ObjectRef) -> bool:
         found = self._view.pod(key)
@@ -306,42 +343,9 @@ class SchedulingGates:
         found = self._view.pod(key)
         if found is None or found.uid != pod.uid or found.ended or not found.can_fail:
             return
-        why = {"reason": reason, "message": message[:1_000]}
-        now = rfc3339(await self._store.now_ms(key.namespace))
-        condition = {"type": "PodScheduled", "status": "False", "lastTransitionTime": now, **why}  # kubectl shows it
-        status: dict[str, Any] = {"phase": "Failed", "conditions": [condition], **why}
-        if reason == SUPERSEDED:
-            # With this exit code, the Job's `podFailurePolicy` treats the pod as it would with a sidecar.
-            end = {"terminated": {"exitCode": Superseded.exit_code, "finishedAt": now, **why}}
-            status["containerStatuses"] = [{"name": found.first_container, "state": end, "started": False}]
         with suppress(Missing):
-            body = await self._api.patch(key, {"status": status}, version=found.version, part="status")
-            self._view.pods.put_reply(key, Pod.of(body), earlier=found)
-
-    async def _remove_gate(self, key: ObjectRef, pod: _WaitingPod, leases: Sequence[BoundLease] = ()) -> None:
-        """Remove Konductor's scheduling gate and record the `leases`, unless the pod was replaced or has none."""
-        found = self._view.pod(key)
-        if found is None or found.uid != pod.uid or SCHEDULING_GATE not in found.gates:
-            return
-        others = [{"name": gate} for gate in found.gates if gate != SCHEDULING_GATE]
-        patch: dict[str, Any] = {"spec": {"schedulingGates": others}}
-        if leases:
-            patch["metadata"] = {"annotations": grant_annotations(leases)}
-        try:
-            body = await self._api.patch(key, patch, version=found.version)
-        except Missing:
-            return
-        except Conflict:  # the pod has changed since the view saw it
-            present = await self._api.get(key)
-            self._view.pods.put_reply(key, None if present is None else Pod.of(present), earlier=found)
-            self._queue.add(key)
-            return
-        self._view.pods.put_reply(key, Pod.of(body), earlier=found)
-        waited_ms = await self._store.now_ms(key.namespace) - pod.since_ms
-        self._waited.observe(max(0, waited_ms) / SECOND)
-        objects = [target.id for target in (*pod.wanted.waits, *pod.wanted.acquires)]
-        ended = ", ".join([*map(str, pod.wanted.conditions), *objects])
-        log.info("%s: scheduling gate removed after %s: it has waited for %s", key, about(waited_ms), ended)
+            failed = await fail_gated_pod(self._api, found, reason, message, await self._store.now_ms(key.namespace))
+            self._view.pods.put_reply(key, failed, earlier=found)
 
     async def _report(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str) -> None:
         if message not in pod.reported:

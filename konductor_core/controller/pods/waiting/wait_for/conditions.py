@@ -101,13 +101,13 @@ class PodConditions:
 
     async def _judge(self, pod: Pod, waiter: _Waiter) -> list[Unmet]:
         if waiter.memory is None or not waiter.has_recalled:
-            waiter.has_recalled = True  # before the read, because `_remember` may outdate that read
-            waiter.memory = await self._recall(pod)
+            waiter.has_recalled = True  # before the read, because `_write_wait_record` may outdate that read
+            waiter.memory = await self._read_wait_records(pod)
         elif unmet := await self._evaluate(pod, waiter.memory, fresh=False):
             return unmet
         unmet = await self._evaluate(pod, waiter.memory, fresh=True)
         if not unmet and waiter.memory.unrecorded:
-            await self._remember(pod, waiter.memory.unrecorded)
+            await self._write_wait_record(pod, waiter.memory.unrecorded)
         return unmet
 
     async def _evaluate(self, pod: Pod, memory: Memory, *, fresh: bool) -> list[Unmet]:
@@ -120,7 +120,7 @@ class PodConditions:
         unmet = unmet_conditions(conditions, namespace, pod.wanted.run, facts)
         return [_needed_again(condition) if condition.check.ref in again else condition for condition in unmet]
 
-    async def _recall(self, pod: Pod) -> Memory:
+    async def _read_wait_records(self, pod: Pod) -> Memory:
         try:
             return await recall(self._api, pod)
         except ApiUnavailable:
@@ -129,7 +129,7 @@ class PodConditions:
             await self._report_refusal(pod, error)
             return Memory()
 
-    async def _remember(self, pod: Pod, revision: Revision) -> None:
+    async def _write_wait_record(self, pod: Pod, revision: Revision) -> None:
         try:
             await remember(self._api, pod, revision)
         except ApiUnavailable:
