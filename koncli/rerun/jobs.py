@@ -24,15 +24,7 @@ from konductor_core.values.kube_objects import (
 )
 from konductor_core.work.arrivals.attempts import called
 from konductor_core.work.arrivals.jobs import pod_of, ranges_of, ranges_text
-from konductor_core.work.arrivals.schedules import (
-    BY_HAND,
-    FIRST_CREATED,
-    SCHEDULED,
-    cron_job_of,
-    in_zone,
-    job_name,
-    work_of,
-)
+from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence

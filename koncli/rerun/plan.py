@@ -13,7 +13,7 @@ from konductor_core.explain.live.graph import failures, unmet
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.values.identity import ObjectRef
 from konductor_core.work.arrivals.jobs import ranges_text
-from konductor_core.work.arrivals.schedules import SCHEDULED
+from konductor_core.work.schedules import SCHEDULED
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -27,7 +27,7 @@ from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_core.values.names import check_key, check_name
-from konductor_core.work.arrivals.schedules import cron_job_of
+from konductor_core.work.schedules import cron_job_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping

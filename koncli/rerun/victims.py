@@ -18,7 +18,7 @@ from konductor_core.values import legacy
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod, command_of, is_own_container, moment_ms
 from konductor_core.work.arrivals.attempts import called, exit_of, is_superseded
-from konductor_core.work.arrivals.schedules import scheduled_time
+from konductor_core.work.schedules import scheduled_time
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -6,7 +6,7 @@ from koncli.rerun.victims import was_superseded
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.members import JobStamp
-from konductor_core.work.arrivals.schedules import SCHEDULED
+from konductor_core.work.schedules import SCHEDULED
 from tests.cli.rerun.given import job_of, spec_of
 from tests.scripts.conflicts import mutex_with
 

@@ -42,7 +42,7 @@ from konductor_core.values.guests import listed
 from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, job_labels
 from konductor_core.values.names import check_name
-from konductor_core.work.arrivals.schedules import SCHEDULED, job_name
+from konductor_core.work.schedules import SCHEDULED, job_name
 from konductor_webhook.injection.environment import NO_JOB, PodJob
 
 if TYPE_CHECKING:

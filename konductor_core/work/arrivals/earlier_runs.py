@@ -10,7 +10,7 @@ from konductor_core.pods.annotations import Annotation
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import moment_ms
-from konductor_core.work.arrivals.schedules import FIRST_CREATED, cron_job_of, work_of
+from konductor_core.work.schedules import FIRST_CREATED, cron_job_of, work_of
 
 if TYPE_CHECKING:
     from konductor_core.models import BarrierSpec

@@ -15,7 +15,7 @@ from konductor_core.pods.variables import Variables
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, KubeJob
 from konductor_core.work.arrivals.attempts import Attempt, called
-from konductor_core.work.arrivals.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
+from konductor_core.work.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -11,7 +11,7 @@ from konductor_core.models.gate import WORKLOADS
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.variables import Variables
 from konductor_core.values.kube_objects import KubeJob, KubeObject
-from konductor_core.work.arrivals.schedules import scheduled_time
+from konductor_core.work.schedules import scheduled_time
 
 if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact

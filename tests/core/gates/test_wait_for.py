@@ -21,8 +21,8 @@ from konductor_core.storage import keys as layout
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import Result
-from konductor_core.work.arrivals.schedules import SCHEDULED
 from konductor_core.work.conditions.subjects import subject_fact
+from konductor_core.work.schedules import SCHEDULED
 
 FORBIDDEN = forbidden(ObjectRef("Job", "team-b", "x"), "etl")
 DELETED_AT = "2027-01-01T00:00:00Z"

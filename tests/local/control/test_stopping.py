@@ -13,7 +13,7 @@ from koncli.local.pods.pod import Pod
 from koncli.local.pods.values import Identity
 from konductor_core.pods.annotations import KEEPER
 from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.arrivals.schedules import SCHEDULED
+from konductor_core.work.schedules import SCHEDULED
 from tests.local.control.annotated import annotated
 from tests.local.manifests.reading import read
 from tests.local.running import job, konductor

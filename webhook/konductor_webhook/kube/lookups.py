@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.kube_objects import KubeJob, KubePod
-from konductor_core.work.arrivals.schedules import (
+from konductor_core.work.schedules import (
     FIRST_CREATED,
     SCHEDULED,
     cron_job_of,

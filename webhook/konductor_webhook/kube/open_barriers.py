@@ -13,7 +13,7 @@ from konductor_core.values.shapes import items, mapping
 from konductor_core.work.arrivals.attempts import Attempt
 from konductor_core.work.arrivals.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
 from konductor_core.work.arrivals.jobs import pod_of
-from konductor_core.work.arrivals.schedules import cron_job_of, is_by_hand
+from konductor_core.work.schedules import cron_job_of, is_by_hand
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.validation.templates import TEMPLATES, is_known
 

@@ -10,14 +10,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.pods.variables import Variables
 from konductor_core.values.cron import Schedule
 from konductor_core.values.shapes import mapping
-from konductor_core.work.arrivals.schedules import (
-    SCHEDULED,
-    cron_job_of,
-    first_created,
-    in_zone,
-    job_name,
-    scheduled_time,
-)
+from konductor_core.work.schedules import SCHEDULED, cron_job_of, first_created, in_zone, job_name, scheduled_time
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -29,7 +29,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.supervision.superseded import are_superseded
 from konductor_core.values.durations import SECOND, about
 from konductor_core.values.identity import Kind
-from konductor_core.work.arrivals.schedules import cron_job_of
+from konductor_core.work.schedules import cron_job_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence

@@ -10,8 +10,8 @@ from konductor_core.pods.annotations import DONE_INDEXES, KEEPER
 from konductor_core.values.kube_objects import JOB_INDEX, KubeJob
 from konductor_core.work.arrivals.attempts import Attempt
 from konductor_core.work.arrivals.jobs import Job, pod_of, ranges_text
-from konductor_core.work.arrivals.schedules import SCHEDULED
 from konductor_core.work.arrivals.tombstones import Tombstone, data_of
+from konductor_core.work.schedules import SCHEDULED
 from tests.core.work.bodies import CREATED, ENDED, JOB_ENDED, asked, exited, indexed, job, job_body, pod, pod_body
 from tests.core.work.counting import buried
 

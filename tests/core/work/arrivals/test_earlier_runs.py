@@ -8,7 +8,7 @@ from konductor_core.values.kube_objects import KubeJob
 from konductor_core.work.arrivals.attempts import Attempt
 from konductor_core.work.arrivals.earlier_runs import barrier_uses, earlier_run_warning
 from konductor_core.work.arrivals.jobs import pod_of
-from konductor_core.work.arrivals.schedules import FIRST_CREATED
+from konductor_core.work.schedules import FIRST_CREATED
 
 BEFORE, CREATED, AFTER = 1_000, 2_000, 3_000
 ONE, QUORUM = BarrierSpec(1), BarrierSpec(2, quorum=1)

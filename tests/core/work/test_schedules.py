@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from konductor_core.work.arrivals.schedules import (
+from konductor_core.work.schedules import (
     BY_HAND,
     FIRST_CREATED,
     SCHEDULED,
