@@ -65,7 +65,7 @@ from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Namespace, View
 from konductor_core.controller.watches.watching import Watch, WatchEnded
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.errors import InvalidInput, Unavailable
+from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import election
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import CONTROLLER
@@ -278,22 +278,13 @@ class Controller:
             async with asyncio.TaskGroup() as tasks:
                 for part in (
                     *(self.queue, self.restore, self.connection_secrets, self.redis_tls, self.quotas, self.gates),
-                    *(self.sweep, self.reclaim, self.arrivals, self.scheduling_gates, self.lost_leases),
-                    *(
-                        self.facts,
-                        self.long_waits,
-                        self.pod_origins,
-                        self.pod_failures,
-                        self.obstacles,
-                        self.idle_reports,
-                        self._nodes,
-                        self.holds,
-                        self.stop_requests,
-                        self.lease_audit,
-                        self.unstarted_holders,
-                        self.named_keys,
-                        self.open_barriers,
-                    ),
+                    *(self.sweep, self.facts, self._nodes),
+                    self.scheduling_gates,  # waiting
+                    *(self.holds, self.named_keys, self.lost_leases, self.lease_audit),  # holding
+                    *(self.stop_requests, self.unstarted_holders),  # stopping
+                    *(self.reclaim, self.arrivals),  # releasing, arrivals
+                    *(self.long_waits, self.pod_origins, self.pod_failures, self.open_barriers),  # reporting
+                    *(self.obstacles, self.idle_reports),
                 ):
                     tasks.create_task(keep_running(part.run, type(part).__name__))
                 if self.redis_check.eviction:
@@ -359,13 +350,12 @@ class Controller:
             self.queue.forget(key)
             self.queue.add_routine(key)
 
-    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+    def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         """Read the objects of a pod that has ended before their turn in a complete check: it may still hold them."""
         if before is not None and not before.ended and (after is None or after.ended):
-            with suppress(InvalidInput):
-                for acquire in before.coordination.acquires:
-                    if (ref := acquire.ref(key.namespace).parent) in self.queue:
-                        self.queue.add(ref)
+            for ref in before.acquires:
+                if ref.parent in self.queue:
+                    self.queue.add(ref.parent)
 
     def _observe_status(self, key: ObjectRef, status: Status | None) -> None:
         """Pass a snapshot to all parts that use them. Those of keys concern only leases, waits and arrivals."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
@@ -170,6 +171,17 @@ class Table(Generic[K, V]):
     def __init__(self) -> None:
         self.items: dict[K, V] = {}
         self.listeners: list[Callable[[K, V | None, V | None], None]] = []
+
+    @contextmanager
+    def followed_by(self, listener: Callable[[K, V | None, V | None], None]) -> Iterator[None]:
+        """Call a listener with each present object, and with each change until the block ends."""
+        for key, value in tuple(self.items.items()):
+            listener(key, None, value)
+        self.listeners.append(listener)
+        try:
+            yield
+        finally:
+            self.listeners.remove(listener)
 
     def put(self, key: K, value: V | None, *, silently: bool = False) -> None:
         """Store an object, or remove it if `value` is None. `silently` calls no listeners."""

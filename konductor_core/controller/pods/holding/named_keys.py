@@ -54,14 +54,9 @@ class NamedKeys:
 
     async def run(self) -> None:
         """Renew until cancelled."""
-        for key, pod in self._view.pods.items.items():
-            self._pod_changed(key, None, pod)
-        self._view.pods.listeners.append(self._pod_changed)
-        try:
+        self._pods.clear()
+        with self._view.pods.followed_by(self._pod_changed):
             await self._queue.run()
-        finally:
-            self._view.pods.listeners.remove(self._pod_changed)
-            self._pods.clear()
 
     def note(self, ref: ObjectRef, status: Status | None) -> None:
         """Renew the keys of an object that is new or has another keyTTL: their next renewal may be too late."""

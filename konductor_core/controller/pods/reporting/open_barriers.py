@@ -53,17 +53,8 @@ class OpenBarriers:
 
     async def run(self) -> None:
         """Check until cancelled."""
-        for key, job in self._jobs.items.items():
-            self._job_changed(key, None, job)
-        for key, pod in self._view.pods.items.items():
-            self._pod_changed(key, None, pod)
-        self._jobs.listeners.append(self._job_changed)
-        self._view.pods.listeners.append(self._pod_changed)
-        try:
+        with self._jobs.followed_by(self._job_changed), self._view.pods.followed_by(self._pod_changed):
             await self._queue.run()
-        finally:
-            self._jobs.listeners.remove(self._job_changed)
-            self._view.pods.listeners.remove(self._pod_changed)
 
     def _job_changed(self, key: ObjectRef, before: Job | None, job: Job | None) -> None:
         if job and job.is_active and job.templates and (before is None or before.uid != job.uid):

@@ -36,21 +36,14 @@ class PodFailures:
         self._notices = notices
         self._queue = object_queue(self._work, workers=2)
         self._due: dict[ObjectRef, tuple[Pod, str, str]] = {}
-        self._active = False
-        view.pods.listeners.append(self._pod_changed)
 
     async def run(self) -> None:
         """Write Events until cancelled, first for the pods that exist."""
-        self._active = True
-        try:
-            for key, pod in self._view.pods.items.items():
-                self._pod_changed(key, None, pod)
+        with self._view.pods.followed_by(self._pod_changed):
             await self._queue.run()
-        finally:
-            self._active = False
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        event = _event(after) if after and self._active else None
+        event = _event(after) if after else None
         if after and event and (before is None or before.uid != after.uid or _event(before) != event):
             self._due[key] = after, *event
             self._queue.add(key)

@@ -25,13 +25,8 @@ class PodOrigins:
 
     async def run(self) -> None:
         """Publish until cancelled."""
-        for key, pod in self._view.pods.items.items():
-            self._pod_changed(key, None, pod)
-        self._view.pods.listeners.append(self._pod_changed)
-        try:
+        with self._view.pods.followed_by(self._pod_changed):  # a standby would collect pods without end
             await self._notes.run()
-        finally:  # a standby would collect pods without end
-            self._view.pods.listeners.remove(self._pod_changed)
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         if after is None and before is not None and not before.origin.result.state:

@@ -125,8 +125,6 @@ class ParkedRequests:
         self._queue: WorkQueue[str] = WorkQueue(
             self._work, workers=4, spacing=0.02, longest_spacing=0.05, group=str, outages=(Unavailable,)
         )
-        self._active = False
-        view.pods.listeners.append(self._pod_changed)
         nodes.listeners.append(self._node_changed)
 
     async def run(self) -> None:
@@ -134,13 +132,8 @@ class ParkedRequests:
         self._askers.clear()
         self._asks_in.clear()
         self._left.clear()
-        self._active = True
-        try:
-            for key, pod in tuple(self._view.pods.items.items()):
-                self._pod_changed(key, None, pod)
+        with self._view.pods.followed_by(self._pod_changed):
             await self._queue.run()
-        finally:
-            self._active = False
 
     def state(self, uid: str) -> str:
         """Return the state of a pod's request as of the last heartbeat; empty if it is not known yet."""
@@ -189,8 +182,6 @@ class ParkedRequests:
         self._queue.add(asker.namespace)
 
     def _pod_changed(self, _key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        if not self._active:
-            return
         if before is not None and (asker := self._asker(before.uid)):
             if after is None or after.uid != before.uid or not after.is_active:
                 self._forget(
