@@ -5,20 +5,14 @@ read the same plan. An admitted pod may have the init containers of an earlier r
 from the pod's spec, and makes the plan from the annotations that the webhook has recorded.
 """
 
-from __future__ import annotations
-
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import Enum, auto
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple, Self
 
+from konductor_core.models.gate import Condition
+from konductor_core.pods.coordination import Acquire, Arrive, Coordination, Wait
 from konductor_core.pods.meshes import mesh_positions
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from konductor_core.models.gate import Condition
-    from konductor_core.pods.coordination import Acquire, Arrive, Coordination, Wait
-    from konductor_core.values.shapes import Json
+from konductor_core.values.shapes import Json
 
 __all__ = ["Custody", "GateSteps", "LeaseStep", "Plan", "is_sidecar"]
 
@@ -71,7 +65,7 @@ class Plan(NamedTuple):
     """The pod's own init containers, without those that `init-first` or a service mesh puts first or last."""
 
     @classmethod
-    def of(cls, wanted: Coordination, init_containers: Sequence[Json] = (), *, is_gated: bool = False) -> Plan:
+    def of(cls, wanted: Coordination, init_containers: Sequence[Json] = (), *, is_gated: bool = False) -> Self:
         """Return the plan of a pod with these init containers of its own.
 
         An admitted pod that `is_gated` without conditions got the gate for its waits and acquires. An edit of its

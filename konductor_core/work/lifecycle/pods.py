@@ -165,9 +165,7 @@ class Pod:
     def names(self) -> dict[str, str]:
         """The name of the pod in each namespace where others may wait for it."""
         home, name = self.key.namespace, self.key.name
-        if host := self.wanted.acquire_namespace:
-            return {home: name, host: holder_in(host, home, name)}
-        return {home: name}
+        return {home: name, self.lock_namespace: holder_in(self.lock_namespace, home, name)}
 
     def origin_in(self, namespace: str) -> Origin:
         """Return the origin as one of those namespaces knows it. A guest arrives and waits in its own namespace."""
@@ -207,6 +205,11 @@ class Pod:
         return [acquire.ref(self.key.namespace) for acquire in self.wanted.acquires]
 
     @property
+    def lock_namespace(self) -> str:
+        """The namespace of those objects."""
+        return self.wanted.acquire_namespace or self.key.namespace
+
+    @property
     def relies_on_leases(self) -> bool:
         """Tell if containers may run on the leases of the pod's annotations. Until then, it would acquire anew."""
         if self.lease_use.has_released or self.lease_use.is_acquiring:
@@ -219,7 +222,7 @@ class Pod:
         wanted, home = self.wanted, self.key.namespace
         if not wanted.hold_until or (wanted.hold_until == "job" and not self.job_uid):
             return ""
-        return holder_in(wanted.acquire_namespace or home, home, wanted.hold_holder(self.job, self.job_uid))
+        return holder_in(self.lock_namespace, home, wanted.hold_holder(self.job, self.job_uid))
 
     @classmethod
     def of(cls, body: Json) -> Pod:

@@ -150,7 +150,8 @@ class LostLeases:
         """Note the losses that an event of an object's history means."""
         key = key._replace(key=event.key or "")
         if event.type == "lost" and (pod := self._pod(pod_of_loss(event.detail or "") or "")):
-            if key in self._held.get(pod.uid, ()) and key.namespace in _namespaces_of(pod):
+            # All guests of a shared namespace know the pod's uid, so a report counts only in the pod's namespaces.
+            if key in self._held.get(pod.uid, ()) and key.namespace in pod.names:
                 self.lose(pod, key, cause_of(event))
             elif key in pod.acquires:
                 self._doubt(pod)
@@ -215,8 +216,3 @@ def cause_of(event: Event) -> str:
         "expired": "it expired without a renewal",
     }
     return causes.get(event.type, "")
-
-
-def _namespaces_of(pod: Pod) -> set[str]:
-    """Return the namespaces in which a pod's keeper holds leases. Its uid is known to all guests of a shared one."""
-    return {pod.key.namespace, pod.wanted.acquire_namespace}

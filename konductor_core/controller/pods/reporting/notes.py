@@ -1,15 +1,11 @@
 """Publishes notes: what only the controller sees, written to Redis for `koncli explain`."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import Final, Generic, TypeVar
 
 from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.errors import Unavailable
 from konductor_core.kube_client import ApiUnavailable
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
 
 REPEAT: Final = 25.0
 """Seconds after which a note is written again, because it expires, or Redis may have lost it."""

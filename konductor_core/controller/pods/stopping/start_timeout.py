@@ -1,30 +1,25 @@
 """`start-timeout` and `schedule-timeout`: gathers the facts for `judge_start`, and deletes the pods that it names."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import defaultdict, deque
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Sequence
+from typing import Final
 
+from konductor_core.controller.datastore.store import Store
+from konductor_core.controller.observability.events import Notices
 from konductor_core.controller.pods.stopping.stopping import stop_pod
+from konductor_core.controller.watches.view import Pod, View
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput
 from konductor_core.flows import holds
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.kube_client import ApiError, KubernetesClient, Scope
 from konductor_core.models import PermitStatus
+from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import MEMBERS_LIMIT
 from konductor_core.work.lifecycle import decisions
 from konductor_core.work.lifecycle.decisions import START_TIMED_OUT, FailedStart, Verdict, held_by, judge_start
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.observability.events import Notices
-    from konductor_core.controller.watches.view import Pod, View
-    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["StuckPods", "UnstartedHolders", "judge_with_events"]
 
@@ -44,13 +39,8 @@ class UnstartedHolders:
         self._notices = notices
         self._starts: dict[ObjectRef, FailedStart] = {}
         self._queue = object_queue(self._work, workers=2)
+        self.run = self._queue.run
         view.pods.listeners.append(self._pod_changed)
-
-    async def run(self) -> None:
-        """Delete pods until cancelled."""
-        for key in self._starts:
-            self._queue.add(key)
-        await self._queue.run()
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         known = self._starts.get(key)

@@ -372,7 +372,7 @@ def _asker_for(pod: Pod, installation: str) -> _Asker | None:
         request = parked.request_for(
             tuple(keys_of(each.ref(home)) for each in wanted.acquires),
             tuple(each.permits for each in wanted.acquires),
-            holder_in(wanted.acquire_namespace or home, home, hold or wanted.holder_of(pod.key.name, pod.uid)),
+            holder_in(pod.lock_namespace, home, hold or wanted.holder_of(pod.key.name, pod.uid)),
             pod=pod.key.name,
             uid=pod.uid,
             ttl_ms=UNBOUND_TTL if pod.is_bound else wanted.ttl_ms,

@@ -60,6 +60,7 @@ RESYNC_INTERVAL: Final = 600.0
 class _WaitingPod:
     """A pod with Konductor's scheduling gate. Its annotations count as they were when it was `first_seen`."""
 
+    uid: str
     first_seen: Pod
     gate: GateSteps
     is_inherited: bool = False
@@ -69,10 +70,6 @@ class _WaitingPod:
     reported: set[str] = field(default_factory=set)
     counted_at: set[ObjectRef] = field(default_factory=set)
     """The latches that may count the pod as a waiter."""
-
-    @property
-    def uid(self) -> str:
-        return self.first_seen.uid
 
 
 class _Pending(NamedTuple):
@@ -189,10 +186,11 @@ class SchedulingGates:
         elif key not in self._waiting or self._waiting[key].uid != after.uid:
             self._end_wait(key)
             try:
-                self._waiting[key] = _WaitingPod(after, Plan.of(after.coordination, is_gated=True).gate)
+                gate = Plan.of(after.coordination, is_gated=True).gate
             except InvalidInput as error:
                 log.warning("%s: cannot be scheduled: %s", key, error)
                 return
+            self._waiting[key] = _WaitingPod(after.uid, after, gate)
             self._queue.add(key)
 
     def _end_wait(self, key: ObjectRef) -> None:
@@ -253,9 +251,7 @@ class SchedulingGates:
     async def _is_open(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef) -> bool:
         latch = await self._store.run(upkeep.latch(keys_of(target)))
         if latch is not None and latch.phase == "Failed":
-            message = f"{target.id} has failed: {latch.reason}"
-            await self._report(key, pod, target, "WaitFailed", message)
-            await self._fail(key, pod, "WaitFailed", message)
+            await self._report(key, pod, target, "WaitFailed", f"{target.id} has failed: {latch.reason}", fails=True)
         if latch and latch.is_open(pod.first_seen.created_ms, pod.cycles.setdefault(target, latch.last_cycle)):
             pod.counted_at.discard(target)  # opening has ended all its waits
             return True
@@ -328,9 +324,7 @@ class SchedulingGates:
                 left = min(left, left_ms / SECOND)
                 continue
             message = f"has waited {about(timeout_ms)} for {text}"
-            await self._report(key, pod, target, "WaitTimedOut", message)
-            if await self._is_of_cron_job(key):
-                await self._fail(key, pod, "WaitTimedOut", message)
+            await self._report(key, pod, target, "WaitTimedOut", message, fails=await self._is_of_cron_job(key))
         return left
 
     async def _is_of_cron_job(self, key: ObjectRef) -> bool:
@@ -347,11 +341,15 @@ class SchedulingGates:
             failed = await fail_gated_pod(self._api, found, reason, message, await self._store.now_ms(key.namespace))
             self._view.pods.put_reply(key, failed, earlier=found)
 
-    async def _report(self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str) -> None:
+    async def _report(
+        self, key: ObjectRef, pod: _WaitingPod, target: ObjectRef, reason: str, message: str, *, fails: bool
+    ) -> None:
+        """Write an Event about a wait, once. If the wait `fails` the pod, do that too."""
         if message not in pod.reported:
-            found = self._view.pod(key)
-            # A pod that stays would wait for ever.
-            ends = bool(found and found.can_fail) and (reason == "WaitFailed" or await self._is_of_cron_job(key))
+            # A pod that stays would wait for ever, so its Event is a warning even after superseded work.
+            ends = fails and pod.first_seen.can_fail
             is_normal = ends and await self._store.run(are_superseded(key.namespace, [target.id]))
             await self._notices.tell(key, pod.uid, reason, message, is_normal=is_normal)
             pod.reported.add(message)
+        if fails:
+            await self._fail(key, pod, reason, message)

@@ -36,9 +36,9 @@ class IdleReports:
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, pod: Pod | None) -> None:
         if before and before.lingering:
-            self._notes.put(_namespace_of_leases(before), str(key), None)
+            self._notes.put(before.lock_namespace, str(key), None)
         if pod and pod.lingering and pod.is_active and pod.acquires and not pod.lease_use.has_released:
-            self._notes.put(_namespace_of_leases(pod), str(key), pod)
+            self._notes.put(pod.lock_namespace, str(key), pod)
 
     async def _write(self, namespace: str, entries: dict[str, SuspendedJob | Pod]) -> None:
         jobs, pods = [], []
@@ -50,10 +50,6 @@ class IdleReports:
         jobs.sort(key=lambda job: not job.owes)  # the note has a limit, and only a gate can wait for the others
         if not self._view.is_ending(namespace):
             await self._store.run(idle.publish(namespace, IdleWork(tuple(jobs), tuple(pods))))
-
-
-def _namespace_of_leases(pod: Pod) -> str:
-    return pod.wanted.acquire_namespace or pod.key.namespace
 
 
 def _owed_by(job: Job) -> tuple[str, ...]:

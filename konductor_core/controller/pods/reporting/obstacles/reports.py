@@ -79,10 +79,8 @@ class Obstacles:
     async def _write(self, namespace: str, entries: dict[str, list[Obstacle]]) -> None:
         found = entries.get("all", [])
         await self._store.run(obstacles.publish(namespace, found))
-        if any(each.is_quota for each in found):
-            await self._report_deadlocks(namespace)
-
-    async def _report_deadlocks(self, namespace: str) -> None:
+        if not any(each.is_quota for each in found):
+            return
         graph = WaitGraph(await self._store.run(read_scene(namespace)))
         for deadlock in quota_deadlocks(graph, graph.waits()):
             step = deadlock.steps[0]

@@ -78,7 +78,7 @@ class Shortages:
     async def _work(self, namespace: str) -> float | None:
         by_host: defaultdict[str, dict[Shortage, Pod]] = defaultdict(dict)
         for pod, shortage in await self._without_room(namespace):
-            host = pod.wanted.acquire_namespace or namespace
+            host = pod.lock_namespace
             if self._view.invites(host, namespace):
                 # All guests read a host's note, and a guest's quota is its own affair.
                 by_host[host][shortage if host == namespace else shortage._replace(text="")] = pod
