@@ -21,8 +21,7 @@ from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRol
 from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.work.arrivals.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
 from konductor_core.work.conditions.revisions import RevisionRef, revision_of
-from konductor_core.work.lifecycle.lease_use import LeaseUse, lease_use
-from konductor_core.work.lifecycle.pod_results import with_progress
+from konductor_core.work.lifecycle.progress import LeaseUse, lease_use, with_progress
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
