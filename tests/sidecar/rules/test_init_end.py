@@ -8,7 +8,10 @@ from konductor_core.flows.acquisition import binding
 from konductor_sidecar.init_end import end_init
 from tests.sidecar.rules.keeping import _patient, keeping, lose, reports, restarted  # noqa: F401 - a fixture
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
+from tests.sidecar.running import UID
 from tests.support.servers import PATIENCE
+from tests.webhook.commands import parsed
+from tests.webhook.pods import container, injected, named
 
 MIGRATING = {"init_grace_ms": 600_000, "releases_after_init": True, "takes_offers": True}
 
@@ -31,7 +34,25 @@ def test_a_keeper_that_stops_during_an_init_container_leaves_leases_that_do_not_
     ] * 2
 
 
-def test_such_a_keeper_tries_again_until_redis_answers(sandbox, monkeypatch):
+@pytest.mark.parametrize(
+    "covered, has_migrated, holders", [("migrate", False, ["load-1"]), ("migrate", True, []), ("*", True, ["load-1"])]
+)
+def test_the_keeper_that_the_webhook_adds_holds_while_a_covered_container_may_run(
+    sandbox, covered, has_migrated, holders
+):
+    pod = injected({"acquire-semaphore": "load", "acquire-for": covered}, initContainers=[container("migrate")])
+    _, asked = parsed(named(pod, "konductor-keeper"))
+    ledger = keeping(sandbox)
+    asked.args[0].assign(ledger, UID, ledger.wake)
+    if has_migrated:
+        end_init(unless_lost=True)
+        ledger.check()
+    else:
+        ledger.stop(PATIENCE)  # the pod is deleted
+    assert sandbox.holders() == holders
+
+
+def test_a_stopping_keeper_tries_again_until_redis_answers(sandbox, monkeypatch):
     def fails_once(*_):
         monkeypatch.setattr(binding, "bind", bind)
         raise Unavailable("Redis is away")
