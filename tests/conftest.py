@@ -163,7 +163,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatu
     """Say in one line at the end which tests were skipped, and what would bring what they need."""
     yield
     if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and (tier := terminalreporter.config.getoption("tier")):
-        terminalreporter.write_line(f"no test of the {tier} tier was selected: make test-all runs both tiers")
+        terminalreporter.write_line(f"no test of the {tier} tier was selected: try make test-all with these arguments")
     if skipped := terminalreporter.stats.get("skipped"):
         terminalreporter.write_line(needs.summary(report.longrepr[2] for report in skipped))
 

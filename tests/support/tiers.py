@@ -85,6 +85,7 @@ def forbid_starts(item: pytest.Item, patch: pytest.MonkeyPatch) -> None:
     """Fail a quick test at its first server or process. No fixture tells of one that the test starts by itself."""
 
     def refuse(starter: object = None, *_: object, **__: object) -> NoReturn:
+        __tracebackhide__ = True
         if isinstance(starter, socket.socket):
             starter.close()  # else the warning about it would fail a later test
         pytest.fail("a test that starts a server or a process takes @pytest.mark.server")
