@@ -217,7 +217,7 @@ class SchedulingGates:
             self._queue.forget(key)
             return None
         request = self.permits.state(pod.uid)
-        # A pod that may have a request or leases has passed steps 1 and 2 for good: its barrier may have closed again.
+        # Steps 1 and 2 run only while the pod surely has no request and no leases: its barrier may close again later.
         if not pod.gate.acquires or (request == Code.ABSENT and not pod.is_inherited):
             # 1. Conditions.
             unmet = await self._unmet_conditions(pod)
@@ -226,7 +226,7 @@ class SchedulingGates:
             if unmet or closed:
                 delay = CHECK_INTERVAL if closed else RESYNC_INTERVAL
                 return min(delay, await self._enforce_timeouts(key, pod, [*closed, *unmet]))
-        # 3. Permits.
+        # 3. Permits. None means that the pod must wait for them.
         leases = await self._secure_permits(key, pod, request)
         # 4. The scheduling gate.
         if leases is not None and await self._remove_gate(key, pod, leases):
