@@ -43,8 +43,9 @@ def test_the_batches_never_hold_more_than_there_are(local: Local, k: Konductor) 
     done = run_on(k, local, str(PIPELINES / "batch-processing"))
     assert done.returncode == 0, done
     held = most = 0
+    ends = {"released", "force-released", "reclaimed", "expired", "lapsed", "returned"}
     for event in k.semaphore("warehouse-connections").events(500):
-        held += (event.type == "granted") - (event.type in {"released", "force-released", "expired", "lapsed"})
+        held += (event.type == "granted") - (event.type in ends)
         most = max(most, held)
     assert (held, most) == (0, 4)
     tokens = {event.token for event in k.semaphore("warehouse-connections").events(500) if event.type == "granted"}
