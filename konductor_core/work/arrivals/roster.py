@@ -240,6 +240,9 @@ class _Count:
     def _ended(self, entry: Entry) -> Entry:
         """Return the entry of a participant that arrives when its Job ends, whatever its pods have done."""
         ended_ms = (self._job and self._job.ended_ms) or entry.pod.ended_ms
+        if self._job and self._job.is_deleted and entry.pod.is_template:
+            # A deletion is dated when it is noticed, which may be after the next attempt's creation.
+            ended_ms = 0
         return entry._replace(pod=replace(entry.pod, phase="Failed", ended_ms=ended_ms))
 
     def _note_repeat(self, entry: Entry, participant: Participant) -> None:

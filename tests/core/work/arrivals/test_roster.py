@@ -385,6 +385,16 @@ def test_an_index_without_a_pod_has_nothing_of_the_pod_that_stands_in_for_it():
     assert (entry.pod.is_template, entry.pod.gone, entry.pod.ended_ms) == (True, True, JOB_ENDED * 1000)
 
 
+@pytest.mark.parametrize(
+    "spec, status", [(indexed(2), {"completedIndexes": "1"}), ({"completions": 2}, {})], ids=["indexed", "pool"]
+)
+def test_the_status_of_a_deleted_job_does_not_count_for_work_that_is_done_again(spec, status):
+    # The deletion was noticed within the second in which the Job was created again.
+    deleted = replace(job(spec=spec, succeeded=1, **status), gone=True, ended_ms=LATER * 1000 + 800)
+    assert len(counted(deleted).by_status["j"]) == 1
+    assert counted(deleted, again(spec=spec)).by_status["j"] == []
+
+
 def test_a_command_that_names_an_id_is_that_participant():
     calling = {"annotations": {}, "spec": {"containers": [{"command": ["koncli", "barrier", "arrive", "b", "orders"]}]}}
     assert summary(pod(**calling)) == " | orders | "
