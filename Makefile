@@ -10,7 +10,7 @@ RUNS ?= 1
 # The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
 SEEDS ?= 1
 WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
-.PHONY: help demo test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
+.PHONY: help demo test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -159,6 +159,9 @@ bench-pods: $(VENV)/.all ## measure what runs in pods, in the image that make im
 
 bench-start: $(VENV)/.all tools ## measure how much later a pod with annotations starts, on a throwaway cluster
 	$(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --module=benchmarks.pod_start -- $(BENCH_ARGS)
+
+bench-added: $(VENV)/.all tools ## measure the CPU time of the added containers beside the last release, on a throwaway cluster
+	$(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --release='$(FROM)' --module=benchmarks.added_containers -- $(BENCH_ARGS)
 
 bench-wait-for: $(VENV)/.all tools ## measure what konductor.io/wait-for costs a pod and the controller, on a throwaway cluster
 	$(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --module=benchmarks.wait_for -- $(BENCH_ARGS)

@@ -32,6 +32,7 @@ __all__ = [
     "lose_everything",
     "new_namespace",
     "pod",
+    "redis_cli",
     "use_cluster",
 ]
 
@@ -183,7 +184,13 @@ def pod(name: str, script: str, *, env: list[Document] | None = None, image: str
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
 
+def redis_cli(*arguments: str, given: str = "") -> str:
+    """Run redis-cli in the pod of the chart's Redis, with `given` on its input."""
+    client = ("redis-cli", "-p", "6380", "--tls", "--cacert", "/etc/redis-tls/ca.crt", "-e")
+    place = ("-n", SYSTEM, "exec", f"--stdin={bool(given)}", "konductor-redis-0", "-c", "redis")
+    return kubectl(*place, "--", *client, *arguments, given=given)
+
+
 def lose_everything(*what: str) -> None:
     """Have Redis lose all data, or with `FUNCTION`, `FLUSH` all functions."""
-    client = ("redis-cli", "-p", "6380", "--tls", "--cacert", "/etc/redis-tls/ca.crt", "-e")
-    kubectl("-n", SYSTEM, "exec", "konductor-redis-0", "-c", "redis", "--", *client, *(what or ("FLUSHALL",)))
+    redis_cli(*(what or ("FLUSHALL",)))
