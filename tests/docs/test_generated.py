@@ -7,6 +7,7 @@ import pytest
 import yaml
 from jsonschema import Draft7Validator
 
+from konductor_core.models.crd_schema import crds
 from tests.docs.blocks import ROOT
 
 
@@ -46,3 +47,16 @@ def test_the_schemas_accept_empty_fields_as_the_api_server_does(spec):
 def test_the_reference_names_every_variable_of_a_program(program):
     page = (ROOT / "docs/reference/variables.md").read_text()
     assert [name for name in re.findall(r"KONDUCTOR_[A-Z_]+", (ROOT / program).read_text()) if name not in page] == []
+
+
+def test_the_reference_describes_each_field_of_a_kind_once_and_a_shared_field_in_one_place():
+    page = (ROOT / "docs/reference/resources.md").read_text()
+    sections = dict(section.partition("\n")[::2] for section in re.split(r"\n#+ ", page))
+    described = {title: re.findall(r"(?m)^\| `(\w+\.\w+)` ", text) for title, text in sections.items()}
+    for kind, crd in crds().items():
+        parts = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
+        spec, status = parts["spec"]["properties"], parts["status"]["properties"]
+        wanted = [f"spec.{name}" for name in spec] + [f"status.{name}" for name in status if name not in spec]
+        titles = [kind, *re.findall(r"(?m)^- \[(.+?)\]", sections[kind])]
+        assert sorted(field for title in titles for field in described[title]) == sorted(wanted), kind
+    assert page.count("| `spec.keyTTL` |") == page.count("| `status.holds[].steps` |") == 1

@@ -14,7 +14,7 @@ from tools.reference.markdown import code, page, table
 from tools.surface.library import public_objects
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
 __all__ = ["library_page"]
 
@@ -75,15 +75,22 @@ def _section(item: griffe.Object) -> Iterator[str]:
         yield _signature(item.name, init)
     members = [member for name, member in own.items() if name[0] != "_" and isinstance(member, griffe.Object)]
     members = [member for member in members if not _describes_schema(member)]
+    # A subclass may declare an attribute again. Its base's section describes it, unless the subclass says more.
+    inherited = {row for base in item.mro() if base.name in bases for row in _attributes(base, base.members.values())}
+    rows = [row for row in _attributes(item, members) if row not in inherited]
+    yield table(("Attribute", "Type", "Description"), rows)
+    for method in (member for member in members if isinstance(member, griffe.Function)):
+        yield from (_signature(f"{item.name}.{method.name}", method), _docstring(method))
+
+
+def _attributes(item: griffe.Class, members: Iterable[griffe.Object | griffe.Alias]) -> list[tuple[str, str, str]]:
+    """Return the name, the type and the description of each member that is an attribute."""
     fields = _inherited_descriptions(item) | _field_descriptions(item)
-    rows = [
+    return [
         (code(member.name), code(_type(member)), _docstring(member) or fields.get(member.name, ""))
         for member in members
         if isinstance(member, griffe.Attribute) and (_type(member) or member.docstring)
     ]
-    yield table(("Attribute", "Type", "Description"), rows)
-    for method in (member for member in members if isinstance(member, griffe.Function)):
-        yield from (_signature(f"{item.name}.{method.name}", method), _docstring(method))
 
 
 def _type(attribute: griffe.Attribute) -> str:

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.models.crd_schema import crds
-from konductor_core.values.identity import API_VERSION, GROUP, VERSION
+from konductor_core.values.identity import API_VERSION, GROUP, VERSION, Kind
 from tools.reference.markdown import code, page, table
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-
-    from konductor_core.values.identity import Kind
 
 __all__ = ["SCHEMAS", "json_schemas", "resources_page"]
 
@@ -34,7 +32,8 @@ kubeconform -schema-location default \\
 The schemas check names, types and syntax. The cluster and [`koncli check`](../check.md) also check
 the ranges of durations, and combinations of fields.
 
-A duration is a string such as `30s`, `1h30m` or `"0"`. Its largest unit is `h`."""
+A duration is a string such as `30s`, `1h30m` or `"0"`. Its largest unit is `h`.
+A status repeats the spec that is in force, and adds the fields below."""
 _DESCRIBED_ELSEWHERE: Final = ("conditions", "keys")
 """Lists of a status whose items have the fields of Kubernetes' conditions, or of the status itself."""
 
@@ -45,31 +44,75 @@ def _schemas() -> dict[Kind, Schema]:
     return {kind: crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"] for kind, crd in crds().items()}
 
 
+class Field(NamedTuple):
+    """A field of a spec or status, as the rows of a table: its own, and those of its items."""
+
+    part: str
+    name: str
+    rows: tuple[tuple[str, str, str, str], ...]
+
+
 def resources_page() -> str:
-    """Return the page."""
+    """Return the page. A field that several kinds have in the same form is described once, after the kinds."""
+    schemas = _schemas()
+    kinds_of: dict[Field, list[Kind]] = {}
+    for kind, schema in schemas.items():
+        for field in _top_fields(schema):
+            kinds_of.setdefault(field, []).append(kind)
+    groups: dict[tuple[Kind, ...], list[Field]] = {}
+    for field, owners in kinds_of.items():
+        groups.setdefault(tuple(owners), []).append(field)
+    shared = sorted((kinds for kinds in groups if len(kinds) > 1), key=len, reverse=True)
+
     blocks = [_HEAD]
-    for kind, schema in _schemas().items():
-        spec, status = schema["properties"]["spec"], schema["properties"]["status"]
-        own = {name: field for name, field in status["properties"].items() if name not in spec["properties"]}
-        blocks += [
-            f"## {kind}",
-            f"{schema['description']} See [{kind}](../{kind.key}.md).",
-            table(("Field", "Type", "Default", "Description"), _fields(spec, "spec")),
-            "The status repeats the spec that is in force, and adds:",
-            table(
-                ("Field", "Type", "Description"), (row[:2] + row[3:] for row in _fields({"properties": own}, "status"))
-            ),
-        ]
+    for kind, schema in schemas.items():
+        blocks += [f"## {kind}", f"{schema['description']} See [{kind}](../{kind.key}.md)."]
+        blocks += _tables(groups.get((kind,), []))
+        links = [_link(kinds, groups[kinds]) for kinds in shared if kind in kinds]
+        blocks += [f"{kind} also has these shared fields:", "\n".join(links)]
+    blocks.append("## Shared fields")
+    for kinds in shared:
+        blocks += [f"### {_title(kinds)}", *_tables(groups[kinds])]
     return page("Custom resources", "the models in konductor_core/models", blocks)
 
 
-def _fields(schema: Schema, path: str) -> Iterator[tuple[str, str, str, str]]:
-    for name, field in schema.get("properties", {}).items():
-        default = code(json.dumps(field["default"]).strip('"')) if "default" in field else ""
-        default = "required" if name in schema.get("required", ()) else default
-        yield code(f"{path}.{name}"), _type(field), default, field["description"]
-        if not (path == "status" and name in _DESCRIBED_ELSEWHERE):
-            yield from _fields(field.get("items", {}), f"{path}.{name}[]")
+def _top_fields(schema: Schema) -> Iterator[Field]:
+    spec, status = schema["properties"]["spec"], schema["properties"]["status"]
+    for name in spec["properties"]:
+        yield Field("spec", name, tuple(_rows(spec, name, "spec")))
+    for name in status["properties"]:
+        if name not in spec["properties"]:
+            yield Field("status", name, tuple(_rows(status, name, "status")))
+
+
+def _rows(parent: Schema, name: str, path: str) -> Iterator[tuple[str, str, str, str]]:
+    field = parent["properties"][name]
+    default = code(json.dumps(field["default"]).strip('"')) if "default" in field else ""
+    default = "required" if name in parent.get("required", ()) else default
+    yield code(f"{path}.{name}"), _type(field), default, field["description"]
+    if not (path == "status" and name in _DESCRIBED_ELSEWHERE):
+        items = field.get("items", {})
+        for inner in items.get("properties", {}):
+            yield from _rows(items, inner, f"{path}.{name}[]")
+
+
+def _tables(fields: list[Field]) -> list[str]:
+    spec = [row for field in fields if field.part == "spec" for row in field.rows]
+    status = [row[:2] + row[3:] for field in fields if field.part == "status" for row in field.rows]
+    return [table(("Field", "Type", "Default", "Description"), spec), table(("Field", "Type", "Description"), status)]
+
+
+def _title(kinds: tuple[Kind, ...]) -> str:
+    if len(kinds) == len(Kind):
+        return "All kinds"
+    return f"{', '.join(kinds[:-1])} and {kinds[-1]}"
+
+
+def _link(kinds: tuple[Kind, ...], fields: list[Field]) -> str:
+    """Return a list item that names shared fields, and leads to their section."""
+    anchor = _title(kinds).lower().replace(",", "").replace(" ", "-")
+    names = ", ".join(code(f"{field.part}.{field.name}") for field in fields)
+    return f"- [{_title(kinds)}](#{anchor}): {names}"
 
 
 def _type(field: Schema) -> str:
