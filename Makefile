@@ -10,7 +10,7 @@ RUNS ?= 1
 # The seeds of `make test-jitter`, and the tests that it leaves out because they call no server.
 SEEDS ?= 1
 WITHOUT_CALLS := tests/controller/rules tests/webhook/test_patches.py tests/webhook/test_properties.py
-.PHONY: help demo test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
+.PHONY: help demo tutorial test test-all test-extended test-images test-cluster test-upgrade test-tasks test-recipes scenarios coverage mutants test-fast test-oldest test-airflow-oldest test-hiredis test-jitter faults measure-loss bench bench-controller bench-pods bench-start bench-added bench-wait-for bench-failover bench-page pictures docs lint tools postgres verify generate dist chart images deploy lock release clean
 
 VENV := .venv
 BIN := $(VENV)/bin
@@ -48,6 +48,8 @@ BUILD_ARGS ?=
 CONTEXT ?=
 PUSH_ARGS ?=
 export HELM_ARGS ?=
+# The value of a variable if it is on the command line. One that happens to be in the environment must not choose a cluster.
+typed = $(if $(filter command line,$(origin $1)),$($1))
 SOURCE = $(shell sed -n 's/^Repository = "\(.*\)"/\1/p' pyproject.toml)
 LOCK = $(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --generate-hashes \
   --no-annotate --no-header --no-emit-index-url --no-emit-find-links
@@ -62,6 +64,10 @@ help: ## say what the targets do
 demo: $(VENV)/.local ## run the ETL pipeline of examples/ on this machine
 	$(BIN)/koncli local run examples/etl-pipeline --then 'load-data --report --target=etl-data-pvc/warehouse.db'
 	@echo 'To watch it in the browser: $(BIN)/koncli local run examples/etl-pipeline --ui'
+
+tutorial: $(VENV)/.local ## install Konductor in a kind cluster that stays, or with CONTEXT=NAME LOAD=COMMAND in one of yours
+	@$(BIN)/python -m tools.binaries kubectl >/dev/null
+	@$(BIN)/python -m tools.tutorial --context='$(call typed,CONTEXT)' --load='$(call typed,LOAD)'
 
 test: $(VENV)/.test ## run the quick tests: rules, flows, Lua functions, and each program once; it needs no other program
 	$(PYTEST) --tier quick $(PYTEST_ARGS)

@@ -1,19 +1,14 @@
 """`make test-cluster` uses the cluster that it is told, or one of its own, and never the current context."""
 
-import json
 import os
 import shutil
-import subprocess
-import sys
 
 import pytest
 
-from tests.deploy.rendering import ROOT
 from tests.support import needs
 
 pytestmark = pytest.mark.server
 
-RECORDS = '#!/bin/sh\necho "${0##*/}" "$@" >> "$CALLS"\n'
 PROBE = """\
 import os, pathlib
 def test_probe():
@@ -23,30 +18,8 @@ def test_probe():
 """
 
 
-@pytest.fixture
-def machine(tmp_path):
-    """Return a function that runs Python on a machine with a production cluster and stand-ins for some programs."""
-    contexts = [{"name": name, "context": {"cluster": name}} for name in ("production", "test")]
-    clusters = [{"name": each["name"], "cluster": {"server": "https://127.0.0.1:1"}} for each in contexts]
-    config = {"apiVersion": "v1", "kind": "Config", "current-context": "production"}
-    (tmp_path / "config").write_text(json.dumps(config | {"contexts": contexts, "clusters": clusters}))
-    (tmp_path / "test_probe.py").write_text(PROBE)
-    (tmp_path / "env").symlink_to(shutil.which("env"))
-    (calls := tmp_path / "calls").touch()
-
-    def run(*arguments, programs=(), **variables):
-        for name in programs:
-            (tmp_path / name).write_text(RECORDS)
-            (tmp_path / name).chmod(0o755)
-        env = {"PATH": str(tmp_path), "KUBECONFIG": str(tmp_path / "config"), "CALLS": str(calls), **variables}
-        command = [sys.executable, "-m", *arguments]
-        done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
-        return done, calls.read_text().splitlines()
-
-    return run
-
-
 def probe(folder):
+    (folder / "test_probe.py").write_text(PROBE)
     return (
         "--",
         "-s",

@@ -18,7 +18,7 @@ from tools.deploy import CHART
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-__all__ = ["docker_runs", "kind", "kind_lacks", "named", "node", "node_lacks", "run"]
+__all__ = ["copy_context", "docker_runs", "kind", "kind_lacks", "named", "node", "node_lacks", "run"]
 
 NODE: Final = Path(__file__).with_name("node")
 DEBIAN: Final = {
@@ -64,13 +64,19 @@ def node_lacks() -> list[str]:
     return [what for what, has in needs.items() if not has]
 
 
-@contextmanager
-def named(context: str, folder: Path) -> Iterator[list[str]]:
-    """Use a context of the caller's kubeconfig. The tests get a file with no other."""
-    with (kubeconfig := folder / "kubeconfig").open("wb") as file:
+def copy_context(context: str, kubeconfig: Path) -> None:
+    """Write a kubeconfig that has one context of the caller's, and no other."""
+    kubeconfig.touch(mode=0o600)
+    with kubeconfig.open("wb") as file:
         command = [find("kubectl"), "config", "view", "--minify", "--flatten", f"--context={context}"]
         subprocess.run(command, stdout=file, check=True)
-    yield ["env", f"KONDUCTOR_E2E_KUBECONFIG={kubeconfig}"]
+
+
+@contextmanager
+def named(context: str, folder: Path) -> Iterator[list[str]]:
+    """Use a context of the caller's kubeconfig."""
+    copy_context(context, folder / "kubeconfig")
+    yield ["env", f"KONDUCTOR_E2E_KUBECONFIG={folder / 'kubeconfig'}"]
 
 
 @contextmanager

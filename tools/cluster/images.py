@@ -13,31 +13,42 @@ from tools.stamps import REGISTRY, VERSION
 if TYPE_CHECKING:
     from pathlib import Path
 
-__all__ = ["ALL", "OF_TESTS", "with_docker", "with_podman"]
+__all__ = ["ALL", "OF_TESTS", "OWN", "own_with_docker", "own_with_podman", "with_docker", "with_podman"]
 
-_OWN: Final = {target: f"{REGISTRY}/{target}:{VERSION}" for target in ("konductor-slim", "koncli", "konductor")}
+_TARGETS: Final = {target: f"{REGISTRY}/{target}:{VERSION}" for target in ("konductor-slim", "koncli", "konductor")}
+OWN: Final = tuple(_TARGETS.values())
 OF_TESTS: Final = f"localhost/e2e:{VERSION}"
-ALL: Final = (*_OWN.values(), OF_TESTS)
+ALL: Final = (*OWN, OF_TESTS)
 _FILE: Final = dist.ROOT / "tests/e2e/Dockerfile"
-_KONCLI: Final = f"--build-arg=KONCLI={_OWN['koncli']}"
+_KONCLI: Final = f"--build-arg=KONCLI={_TARGETS['koncli']}"
+
+
+def own_with_docker() -> None:
+    """Build Konductor's images in Docker, under their default names."""
+    run("make", "-C", dist.ROOT, "images", "DOCKER=docker", f"IMAGES={REGISTRY}")
+
+
+def own_with_podman(podman: Podman) -> None:
+    """Build Konductor's images in podman, from the same layers as tests/images."""
+    dist.packages()
+
+    def build(target: str) -> None:
+        podman.build(DOCKERFILE, _TARGETS[target], f"--target={target}")
+
+    first, *others = _TARGETS
+    build(first)  # the others use its layers
+    with ThreadPoolExecutor() as threads:
+        list(threads.map(build, others))
 
 
 def with_docker() -> None:
-    """Build all of them in Docker."""
-    run("make", "-C", dist.ROOT, "images", "DOCKER=docker")
+    """Build all images in Docker."""
+    own_with_docker()
     run("docker", "build", _KONCLI, f"--build-arg=BASE={OFFICIAL_BASE}", f"--tag={OF_TESTS}", _FILE.parent)
 
 
 def with_podman(folder: Path) -> None:
-    """Build all of them in podman, from the same layers as tests/images."""
-    dist.packages()
+    """Build all images in podman."""
     podman = Podman(folder)
-
-    def build(target: str) -> None:
-        podman.build(DOCKERFILE, _OWN[target], f"--target={target}")
-
-    first, *others = _OWN
-    build(first)  # the others use its layers
-    with ThreadPoolExecutor() as threads:
-        list(threads.map(build, others))
+    own_with_podman(podman)
     podman.build(_FILE, OF_TESTS, _KONCLI)

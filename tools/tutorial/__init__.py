@@ -1,0 +1,1 @@
+"""`make tutorial`: a cluster with Konductor that stays."""
