@@ -5,7 +5,7 @@ from konductor_core.models import Failure
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 
-REASON = "container main exited with code 7"
+REASON = "container main exited with code 1"
 LOGS = "kubectl -n etl logs pod/extract-2-x7k2p -c main"
 RERUN = "koncli rerun job/extract -n etl"
 
