@@ -277,10 +277,9 @@ class Annotation(StrEnum):
         "start-timeout",
         "a duration",
         (
-            "Keeps a pod that cannot start from blocking others. Suppose that a pod has its permits, but one of "
-            "its images cannot be pulled, or an init container keeps crashing. "
-            "After `start-timeout` (one minute by default), Konductor deletes the pod "
-            "as soon as others need the permits.\n\n"
+            "Keeps a pod that cannot start from blocking others, as when its image cannot be pulled or an init "
+            "container keeps crashing. After `start-timeout` (one minute by default), Konductor deletes the pod "
+            "as soon as others need its permits. The pod's Job counts that as a failure.\n\n"
             "`start-timeout` counts only time without progress. A slow image pull, a running init container and a "
             "running hook all count as progress.\n\n"
             "With `wait-mode: schedule`, a pod that gets no volumes or network within `start-timeout` returns its "

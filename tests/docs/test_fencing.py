@@ -1,4 +1,4 @@
-"""The recipe for fencing of docs/mutex.md, against a real PostgreSQL."""
+"""The recipe for fencing of docs/expiry.md, against a real PostgreSQL."""
 
 import os
 import shutil
@@ -19,8 +19,8 @@ from tests.support.servers import until
 pytestmark = pytest.mark.extended
 
 
-TABLE = next(each.text for each in blocks("docs/mutex.md") if each.language == "sql")
-RECIPE = next(each.text for each in blocks("docs/mutex.md") if "def fence(" in each.text)
+TABLE = next(each.text for each in blocks("docs/expiry.md") if each.language == "sql")
+RECIPE = next(each.text for each in blocks("docs/expiry.md") if "def fence(" in each.text)
 
 HOLDER = f"""
 import os, signal, sys

@@ -1,4 +1,4 @@
-"""Every guarantee of docs/guarantees.md has tests in guarantees.toml, and the page has the numbers of the code."""
+"""Every guarantee of docs/guarantees.md has tests in guarantees.toml, and docs/design.md has the timers of the code."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_every_entry_has_exactly_one_guarantee() -> None:
 
 def test_no_guarantee_stands_outside_a_heading_of_its_own() -> None:
     with_text = re.findall(r"^## (.+)\n+(?!### |\n)", PAGE, re.MULTILINE)
-    assert with_text == ["Limitations", "Timeouts and defaults"]
+    assert with_text == ["The main promises", "Limitations"]
 
 
 def is_a_test(test_id: str) -> bool:
@@ -39,7 +39,8 @@ def test_every_named_test_exists() -> None:
 
 
 def test_the_numbers_are_those_of_the_code() -> None:
-    shown = re.findall(r"\| `(\S+)` \|$", PAGE.partition("## Timeouts and defaults")[2], re.MULTILINE)
+    table = (ROOT / "docs/design.md").read_text(encoding="utf-8").partition("## Timeouts and defaults")[2]
+    shown = re.findall(r"\| `(\S+)` \|$", table, re.MULTILINE)
     names = (
         "DEFAULT_TTL CLAIM_WINDOW BLOCKED_AFTER HEARTBEAT WAITER_TTL MAX_BYPASS EXIST_TIMEOUT MEMORY_TTL PROBE_WINDOW "
         "DIRTY_TTL KEY_TTL OPENING_KEY_TTL"

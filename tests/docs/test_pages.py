@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.docs.blocks import PAGES, blocks
+from tests.docs.blocks import PAGES, blocks, matches
 from tests.support import needs
 
 if TYPE_CHECKING:
@@ -19,3 +19,14 @@ pytestmark = pytest.mark.extended
 def test_what_a_page_shows_is_what_happens(page: str, pages: Runner) -> None:
     needs.programs_of("\n".join(block.text for block in blocks(page) if block.language == "console"))
     pages.run(page)
+
+
+def test_the_demo_of_the_readme_runs_the_pipeline(pages: Runner) -> None:
+    shown = ["…", "-- complete: 10 jobs, 10 pods in …s; exit code 0", "To watch it in the browser: … --ui"]
+    pages.shell.check("make demo", shown, "README.md")
+
+
+def test_the_readme_shows_the_explanation_that_the_tutorial_gets_on_a_cluster() -> None:
+    (shown,) = (block.text for block in blocks("README.md") if block.text.startswith("Cause"))
+    (tried,) = (block for block in blocks("docs/tutorial.md") if "koncli explain" in block.text)
+    assert matches(tried.commands()[0].expected, shown.splitlines())

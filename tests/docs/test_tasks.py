@@ -36,5 +36,5 @@ def complaints_about(page):
 
 
 def test_koncli_check_has_nothing_to_say_about_the_manifests_of_the_pages():
-    pages = sorted({*TASKS, *KINDS, "README.md"} - NOT_CHECKED)
+    pages = sorted({*TASKS, *KINDS, "README.md", "docs/tutorial.md"} - NOT_CHECKED)
     assert [complaint for page in pages for complaint in complaints_about(page)] == []

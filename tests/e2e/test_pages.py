@@ -8,38 +8,30 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from konductor_webhook.injection.containers import SLIM_IMAGE
 from tests.deploy.rendering import ROOT
 from tests.docs.blocks import PAGES, blocks
 from tests.docs.shell import Shell
-from tests.e2e.cluster import IMAGE, VERSION, kubectl
+from tests.e2e.cluster import SYSTEM, kubectl
 from tests.support import needs
 from tests.support.servers import until
+from tools.stamps import REGISTRY
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-# tests/recipes/tasks runs the task pages.
-SHOWN = [page for page in PAGES if not page.startswith("docs/tasks/") and any(block.cluster for block in blocks(page))]
-# docs/install.md comes last: it ends with uninstalling, and the next test must install again.
-SHOWN.sort(key="docs/install.md".__eq__)
+IN_RECIPES = ("docs/tasks/", "docs/tutorial.md")
+"""tests/recipes/tasks follows these pages."""
+SHOWN = [page for page in PAGES if not page.startswith(IN_RECIPES) and any(block.cluster for block in blocks(page))]
 
 
 def no_pod_terminates() -> bool:
-    return not kubectl("get", "pods", "-n", "konductor-system", "-o", "jsonpath={.items[*].metadata.deletionTimestamp}")
+    return not kubectl("get", "pods", "-n", SYSTEM, "-o", "jsonpath={.items[*].metadata.deletionTimestamp}")
 
 
-@pytest.fixture(autouse=True)
-def _no_leftovers() -> Iterator[None]:
-    yield
-    kubectl("delete", "namespace", "konductor-try", "tutorial", "--ignore-not-found")
-
-
-@pytest.mark.parametrize(
-    "page", [pytest.param(page, marks=[pytest.mark.core] * ("tutorial" in page)) for page in SHOWN]
-)
-def test_what_a_page_shows_of_a_cluster_is_what_happens_there(page: str, tmp_path: Path) -> None:
+@pytest.fixture
+def shell(tmp_path: Path) -> Iterator[Shell]:
+    """A shell in a clone, whose registry has the images that the nodes were given."""
     needs.program("helm")
     for name in ("deploy", "examples"):
         (tmp_path / name).symlink_to(ROOT / name)
@@ -48,12 +40,35 @@ def test_what_a_page_shows_of_a_cluster_is_what_happens_there(page: str, tmp_pat
         "HOME": str(tmp_path),
         "KUBECONFIG": os.environ["KUBECONFIG"],
     }
-    with Shell(tmp_path, env, {f"{SLIM_IMAGE}:{VERSION}": IMAGE}, patience=300) as shell:
-        for block in blocks(page):
-            if block.file:
-                (tmp_path / block.file).write_text(shell.substituted(block.text))
-        for block in (block for block in blocks(page) if block.cluster):
-            for command in block.commands():
-                if " get pods" in command.text:  # those of an earlier rollout may still be listed
-                    until(no_pod_terminates, "no pod is terminating", timeout=60, interval=0.5)
-                shell.check(command.text, command.expected, f"{page}:{command.line}")
+    with Shell(tmp_path, env, {"registry.example/konductor": REGISTRY}, patience=300) as started:
+        yield started
+    kubectl("delete", "namespace", "konductor-try", "--ignore-not-found")
+
+
+@pytest.mark.parametrize("page", SHOWN)
+def test_what_a_page_shows_of_a_cluster_is_what_happens_there(page: str, shell: Shell, tmp_path: Path) -> None:
+    for block in blocks(page):
+        if block.file:
+            (tmp_path / block.file).parent.mkdir(exist_ok=True)
+            (tmp_path / block.file).write_text(shell.substituted(block.text))
+    for block in (block for block in blocks(page) if block.cluster):
+        for command in block.commands():
+            if " get pods" in command.text:  # those of an earlier rollout may still be listed
+                until(no_pod_terminates, "no pod is terminating", timeout=60, interval=0.5)
+            shell.check(command.text, command.expected, f"{page}:{command.line}")
+
+
+def test_helm_installs_and_uninstalls_as_the_page_says_and_rolls_a_change_back(shell: Shell) -> None:
+    """The next test finds no Konductor, and installs it again."""
+    page = "docs/install.md"
+    install, uninstall = (block.text for block in blocks(page) if block.text.startswith("helm "))
+    waits = f"--namespace {SYSTEM} --wait --timeout 3m"
+    for script in (
+        "kubectl delete -k deploy/",
+        install,
+        f"helm upgrade konductor deploy/chart --set redis.maxmemory=256mb {waits}",
+        f"helm rollback konductor {waits}",
+        uninstall,
+    ):
+        shell.check(f"(set -e; {script.strip()}); echo $?", ["…", "0"], page)
+    assert "konductor" not in kubectl("get", "crd,validatingadmissionpolicy", "-o", "name")

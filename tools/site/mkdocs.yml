@@ -50,7 +50,6 @@ nav:
   - Concepts:
       - docs/concepts.md
       - docs/which-kind.md
-      - docs/life-of-a-pod.md
       - docs/every-night.md
       - docs/expiry.md
       - docs/glossary.md
@@ -77,6 +76,7 @@ nav:
       - docs/production.md
       - docs/outages.md
       - docs/operations.md
+      - docs/performance.md
       - docs/high-availability.md
       - docs/external-redis.md
       - docs/clusters.md
@@ -123,8 +123,6 @@ nav:
       - docs/architecture.md
       - docs/design.md
       - docs/redis.md
-      - docs/debugging.md
-      - docs/performance.md
       - tests/e2e/scenarios/README.md
       - SECURITY.md
       - CHANGELOG.md

@@ -148,7 +148,7 @@ class Policies:
         competitor = self._state.competitor
         newer = self._ages.newer_than(competitor[submission])
         # Guarantee "Older work never displaces newer": "A pod that waits unscheduled is as old as its run, even if the
-        # barrier is open."
+        # barrier in `hold-until` is already open."
         if (self._state.scenario["wait-mode"], self._state.scenario["hold"]) == ("schedule", "barrier"):
             newer = {other for other in newer if other.step.run != submission.step.run}
         return any(competitor[other] in newer for other in self._rest.queued)

@@ -40,6 +40,10 @@ class Reader:
         printed = self.types(self._next("sh", part).text)
         assert "warning" not in printed.lower(), printed
 
+    def skips(self, part):
+        """Leave out the next block, which must contain this text."""
+        self._next("sh", part)
+
     def sees(self, part):
         """Wait until the next block, which must contain this text, shows the truth."""
         (command,) = self._next("console", part).commands()
