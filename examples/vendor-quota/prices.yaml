@@ -13,7 +13,7 @@ spec:
       restartPolicy: Never
       containers:
       - name: prices
-        image: ghcr.io/konductor/koncli:0.4.0
+        image: ghcr.io/konductor/koncli:0.5.0
         command:
         - sh
         - -ec
