@@ -157,7 +157,7 @@ mutants: $(VENV)/.mutants ## plant bugs in the modules of [tool.mutmut] in pypro
 bench: $(BENCH)/.bench ## measure speed beside peers, for about half an hour; results and how to read them: docs/performance.md
 	$(BENCH)/bin/python -m benchmarks $(BENCH_ARGS)
 
-bench-controller: $(VENV)/.all ## measure what the controller costs, for about six minutes; BENCH_ARGS=--quick for two
+bench-controller: $(VENV)/.all ## measure what the controller costs, for about twelve minutes; BENCH_ARGS=--quick for less
 	$(BIN)/python -m benchmarks.controller $(BENCH_ARGS)
 
 bench-pods: $(VENV)/.all ## measure what runs in pods, in the image that make images has built, under limits
