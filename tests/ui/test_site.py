@@ -48,6 +48,8 @@ def test_a_reader_finds_a_task_and_copies_only_its_command(context, site):
     parts = manifest, manifest.get_by_text("kind", exact=True), manifest.get_by_text("Semaphore", exact=True)
     assert len({part.evaluate("element => getComputedStyle(element).color") for part in parts}) == 3
 
-    for concept in ("concepts", "every-night"):
+    for concept, count in (("concepts", 2), ("every-night", 1)):
         page.goto(f"{site}/docs/{concept}/")
-        expect(page.locator("article img")).to_have_js_property("naturalWidth", 800)
+        expect(page.locator("article img")).to_have_count(count)
+        for picture in page.locator("article img").all():
+            expect(picture).to_have_js_property("naturalWidth", 800)
