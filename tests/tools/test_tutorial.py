@@ -17,7 +17,8 @@ create | export) echo kind > "${4#--kubeconfig=}" ;;
 esac"""
 KUBECTL = """case "$*" in
 "config view"*) echo "$5" ;;
-*"get namespace"*) echo "$NAMESPACE" ;;
+*" get "*" namespace "*) echo "$NAMESPACE" ;;
+*" get "*" crd "*) echo "$CRD" ;;
 *"rollout status"*) [ -z "$UNREADY" ] ;;
 esac"""
 OURS = "konductor-system konductor-tutorial"
@@ -48,14 +49,14 @@ def test_it_creates_a_kind_cluster_that_stays_and_says_how_to_reach_and_delete_i
     assert starting(calls, "kind load") == [f"kind load docker-image --name=konductor-tutorial {each}" for each in OWN]
     assert len(starting(calls, "kubectl apply")) == 1
     assert "kind delete cluster --name=konductor-tutorial" in done.stdout
-    (source,) = (line.partition(":")[2] for line in done.stdout.splitlines() if "this shell" in line)
+    (source,) = (line for line in done.stdout.splitlines() if line.startswith("  . "))
     script = f'{source}; cat "$KUBECONFIG"; echo "${{KONDUCTOR_REDIS_URL-unset}}"'
     env = {**os.environ, "KONDUCTOR_REDIS_URL": "redis://production"}
     assert subprocess.check_output(["sh", "-c", script], env=env, text=True).split() == ["kind", "unset"]
 
 
 def test_a_second_call_keeps_the_cluster_and_restarts_konductor_with_the_new_images(tutorial):
-    done, calls = tutorial(CLUSTERS="kind konductor-tutorial", NAMESPACE=OURS)
+    done, calls = tutorial(CLUSTERS="kind konductor-tutorial", NAMESPACE=OURS, CRD="crd")
     assert done.returncode == 0, done.stderr
     assert not starting(calls, "kind create")
     assert starting(calls, "kubectl -n konductor-system rollout restart")
@@ -71,13 +72,15 @@ def test_a_named_context_gets_the_images_through_the_users_command(tutorial, tmp
     assert "kubectl --context=test delete -k tools/tutorial" in done.stdout
 
 
-@pytest.mark.parametrize("namespace", ["konductor-system", "konductor-system Helm"])
-def test_another_installation_is_left_alone_and_the_shell_keeps_its_cluster(tutorial, tmp_path, namespace):
+@pytest.mark.parametrize(
+    "namespace, crd, reads", [("konductor-system", "", 1), ("konductor-system Helm", "crd", 1), ("", "crd", 2)]
+)
+def test_another_installation_is_left_alone_and_the_shell_keeps_its_cluster(tutorial, tmp_path, namespace, crd, reads):
     tutorial()
-    done, calls = tutorial("--context=production", NAMESPACE=namespace)
+    done, calls = tutorial("--context=production", NAMESPACE=namespace, CRD=crd)
     assert done.returncode == 1
     assert "so nothing was changed" in done.stderr
-    assert [call.split()[:2] for call in calls] == [["kubectl", "config"], ["kubectl", "get"]]
+    assert [call.split()[:2] for call in calls] == [["kubectl", "config"], *[["kubectl", "get"]] * reads]
     assert (tmp_path / "my files/kubeconfig").read_text() == "kind\n"
 
 

@@ -48,13 +48,17 @@ def start_kind(kubeconfig: Path) -> None:
 def is_installed(kubectl: list[str]) -> bool:
     """Tell whether an earlier call has installed Konductor. Raises `RefusedError` for anybody else's installation."""
     shown = "jsonpath={.metadata.name} {.metadata.labels.app\\.kubernetes\\.io/managed-by}"
-    found = _output(*kubectl, "get", "namespace", SYSTEM, "--ignore-not-found", "--request-timeout=10s", "-o", shown)
-    if found and found.split() != [SYSTEM, NAME]:
+    get = (*kubectl, "get", "--ignore-not-found", "--request-timeout=10s")
+    found = _output(*get, "namespace", SYSTEM, "-o", shown)
+    if found.split() == [SYSTEM, NAME]:
+        return True
+    # An installation in another namespace has CRDs and webhook configurations too, which the manifests would overwrite.
+    if found or _output(*get, "crd", "semaphores.konductor.io", "-o", "name"):
         raise RefusedError(
-            f"the cluster has a namespace {SYSTEM} that make tutorial has not created, so nothing was changed. "
-            "If Konductor runs there, follow the tutorial in an empty namespace, with .venv/bin/koncli"
+            f"the cluster has Konductor's CRDs or a namespace {SYSTEM} that make tutorial has not created, so nothing "
+            "was changed. If Konductor runs there, follow the tutorial in an empty namespace, with .venv/bin/koncli"
         )
-    return bool(found)
+    return False
 
 
 def build_and_load(load: list[str]) -> None:
@@ -123,8 +127,8 @@ def prepare(context: str, load: list[str], folder: Path) -> str:
     write_env(folder / "env", kubeconfig)
     return (
         f"\nKonductor runs in {f'the context {context}' if context else f'the kind cluster {NAME}'}.\n"
-        f"To use it in this shell:  . {shlex.quote(str(folder / 'env'))}\n"
-        f"To delete it:             {removal}\n"
+        f"To use it in this shell:\n  . {shlex.quote(str(folder / 'env'))}\n"
+        f"To delete it, with all Konductor resources of that cluster and the namespace {NAME}:\n  {removal}\n"
         "Go on with docs/tutorial.md."
     )
 
