@@ -61,7 +61,8 @@ def test_what_a_page_shows_of_a_cluster_is_what_happens_there(page: str, shell: 
 def test_helm_installs_and_uninstalls_as_the_page_says_and_rolls_a_change_back(shell: Shell) -> None:
     """The next test finds no Konductor, and installs it again."""
     page = "docs/install.md"
-    install, uninstall = (block.text for block in blocks(page) if block.text.startswith("helm "))
+    starts = "helm ", "kubectl delete crd"
+    install, uninstall, delete_rest = (block.text for block in blocks(page) if block.text.startswith(starts))
     waits = f"--namespace {SYSTEM} --wait --timeout 3m"
     for script in (
         "kubectl delete -k deploy/",
@@ -69,6 +70,7 @@ def test_helm_installs_and_uninstalls_as_the_page_says_and_rolls_a_change_back(s
         f"helm upgrade konductor deploy/chart --set redis.maxmemory=256mb {waits}",
         f"helm rollback konductor {waits}",
         uninstall,
+        delete_rest,
     ):
         shell.check(f"(set -e; {script.strip()}); echo $?", ["…", "0"], page)
     assert "konductor" not in kubectl("get", "crd,validatingadmissionpolicy", "-o", "name")
