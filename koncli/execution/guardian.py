@@ -11,6 +11,9 @@ clean-up may need its children. They get TERM when it has ended. A loss leaves n
 koncli, the guardian and the command share a process group, so a terminal treats the command as if it had been started
 alone. The kernel delivers a signal to a whole group, as Ctrl-C does, to its newest members first: when koncli reports a
 signal, the guardian has its own copy already if the command got one. Only other signals are passed on.
+
+The guardian's memory counts against the limit of the command's container. So it imports neither `typing` nor
+`konductor_core`, which would take another mebibyte.
 """
 
 from __future__ import annotations
@@ -24,17 +27,20 @@ import select
 import signal
 import socket
 import sys
+import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NoReturn
 
 from koncli.environment import restore_locale
 from koncli.execution import processes
-from konductor_core.values.clock import boottime
 
+TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
+    from typing import Any, NoReturn
 
     from koncli.execution.processes import Program
+
+    Message = dict[str, Any]
 
 FORWARDED = frozenset(
     getattr(signal, name)
@@ -54,7 +60,10 @@ _MAIN = (
     "from koncli.execution.guardian import main; main(*sys.argv[2:])"
 )
 
-Message = dict[str, Any]
+
+def boottime() -> float:
+    """Return the time by the clock of `konductor_core.values.clock`, in which the keeper gives the end of a lease."""
+    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
 class Channel:

@@ -60,6 +60,11 @@ def test_the_models_of_one_kind_do_not_import_those_of_another() -> None:
 
 
 @pytest.mark.server
+def test_the_guardian_of_exec_leaves_out_the_modules_that_would_fill_the_smallest_memory_limit() -> None:
+    assert not imported("import koncli.execution.guardian") & {"typing", "konductor_core", "click", "redis"}
+
+
+@pytest.mark.server
 def test_every_public_name_can_be_imported() -> None:
     imported("from konductor_core import *\nassert {*__import__('konductor_core').__all__} <= {*globals()}")
 

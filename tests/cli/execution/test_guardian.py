@@ -2,11 +2,13 @@
 
 import os
 import signal
+import time
 from unittest.mock import Mock
 
 import pytest
 
 from koncli.execution import guardian, processes
+from konductor_core.values import clock
 
 
 @pytest.mark.parametrize(
@@ -55,6 +57,12 @@ def test_a_loss_reaches_the_child_of_a_replaced_command_at_once(monkeypatch):
 def test_a_command_that_is_terminating_gets_no_second_term_when_it_is_replaced(monkeypatch):
     sent = signals_sent(monkeypatch, [{"signal": signal.SIGTERM}, {"replaced": True, "kill": True}])
     assert sent == [("TERM", 0), ("KILL", 5)]
+
+
+def test_the_guardian_reads_the_clock_by_which_the_keeper_gives_the_end_of_a_lease(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "clock_gettime", lambda clock_id: clock_id)
+        assert guardian.boottime() == clock.boottime()
 
 
 def signals_sent(monkeypatch, messages, *, is_koncli_alive=True, is_stopped=False, has_child=False, survivors=0):
