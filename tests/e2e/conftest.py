@@ -8,6 +8,8 @@ namespace    an empty, labelled namespace of the test's own
 
 from __future__ import annotations
 
+import os
+import sysconfig
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -26,6 +28,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.fixture(autouse=True)
 def _installed(monkeypatch: pytest.MonkeyPatch) -> None:
     use_cluster(monkeypatch)
+    # Tests run commands that Konductor prints, and make does not activate its virtual environment.
+    monkeypatch.setenv("PATH", sysconfig.get_path("scripts"), prepend=os.pathsep)
 
 
 @pytest.fixture
