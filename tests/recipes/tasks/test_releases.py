@@ -22,6 +22,8 @@ def with_real_programs(volume):
     """Change only the images and commands. Each replica prints the schema that it finds at its start."""
     host = {"name": "programs", "hostPath": {"path": str(postgres.folder())}}
     mounts = [{"name": "programs", "mountPath": postgres.MOUNT}, {"name": "migrations", "mountPath": "/migrations"}]
+    # Postgres looks for its data files where conda has installed it.
+    mounts.append({"name": "programs", "mountPath": str(postgres.folder())})
     read_schema = f'{BIN}/psql -h db -U postgres -Atc "SELECT * FROM alembic_version"'
     changes = {
         "env: [{name: POSTGRES_HOST_AUTH_METHOD, value: trust}]": "command: "
