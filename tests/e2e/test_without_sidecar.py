@@ -78,6 +78,20 @@ def test_a_superseded_job_ends_by_its_usual_rule(namespace):
     assert status == "Superseded"
 
 
+def test_a_pod_whose_gate_a_user_removes_is_reported_and_deleted(namespace):
+    def pod(name):
+        return annotated(name, CONTAINER["command"][2], acquire_mutex="m", sidecar="false", on_lost="delete-pod")
+
+    namespace.apply(konductor("Mutex", "m"), pod("holder"))
+    App(namespace, "holder").starts()
+    namespace.apply(pod("forced"))
+    namespace.until_status("mutex/m", {"waiting": 1})
+    namespace("patch", "pod", "forced", "-p", json.dumps({"spec": {"schedulingGates": []}}))
+    soon(lambda: "removed by hand" in namespace("get", "events"), "the pod has an Event")
+    namespace("wait", "--for=delete", "pod/forced", "--timeout=60s")
+    namespace.until_status("mutex/m", {"waiting": 0, "holder": "holder"})
+
+
 def test_the_controller_may_write_grants_only_to_a_gated_pod_without_a_sidecar(namespace):
     def may_write(pod, annotation="grant.konductor.io/token"):
         patch = json.dumps({"metadata": {"annotations": {annotation: "1"}}})

@@ -108,6 +108,20 @@ async def test_a_new_leader_removes_the_gate_of_a_bound_pod_even_if_its_barrier_
     assert (is_gated(world), leases(world, M)) == (False, before)
 
 
+@pytest.mark.parametrize("waits", [{}, {"wait_for": "job/missing"}], ids=["queued", "before the queue"])
+@pytest.mark.parametrize(
+    "state, on_lost, is_deleted", [({}, "continue", True), (RUNNING, "continue", False), (RUNNING, "delete-pod", True)]
+)
+async def test_a_pod_whose_gate_a_user_removes_has_lost_its_lock(world, waits, state, on_lost, is_deleted):
+    await leading(world)
+    rival_holds(world)
+    await add(world, on_lost=on_lost, **waits)
+    world.change_pod("p", merged(state, {"spec": {"schedulingGates": []}}))
+    await world.wait(SOON)
+    assert (bool(world.deleted()), world.holders(M), world.waiters(M)) == (is_deleted, ["rival"], [])
+    assert "scheduling gate is removed by hand" in events(world)["LeaseLost"]
+
+
 async def test_a_start_leaves_its_window_while_the_pod_runs(world):
     replica = await leading(world, S, permits=1, window="10s")
     await run(world, "a", lock=S, on_lost="delete-pod")

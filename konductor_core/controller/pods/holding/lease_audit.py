@@ -104,8 +104,11 @@ class LeaseAudit:
             if untraced_uid != pod.uid:
                 self._untraced[key] = pod.uid
                 return STATUS_DELAY
+        cause = "Redis no longer has it"
+        if pod.is_bound and not pod.bound_leases:
+            cause = "neither Redis nor the pod records a grant, as when a scheduling gate is removed by hand"
         for ref in untraced:
-            self._lost_leases.lose(pod, ref, "Redis no longer has it")
+            self._lost_leases.lose(pod, ref, cause)
         return BOUND_INTERVAL if pod.is_bound else None
 
     async def _account_for(self, pod: Pod, ref: ObjectRef) -> bool:
