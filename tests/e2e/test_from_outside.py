@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sysconfig
 from typing import TYPE_CHECKING, Any
 from urllib.error import HTTPError
 from urllib.request import urlopen
@@ -51,7 +50,7 @@ class Machine:
             config["users"][0]["user"]["as"] = user
         (folder / "kubeconfig").write_text(json.dumps(config))
         self.env = {
-            "PATH": os.pathsep.join([sysconfig.get_path("scripts"), os.environ["PATH"]]),
+            "PATH": os.environ["PATH"],
             "HOME": str(folder),
             "KUBECONFIG": str(folder / "kubeconfig"),
         }

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sysconfig
 from typing import TYPE_CHECKING
 
 import pytest
@@ -36,7 +35,7 @@ def shell(tmp_path: Path) -> Iterator[Shell]:
     for name in ("deploy", "examples"):
         (tmp_path / name).symlink_to(ROOT / name)
     env = {
-        "PATH": os.pathsep.join([sysconfig.get_path("scripts"), os.environ["PATH"]]),
+        "PATH": os.environ["PATH"],
         "HOME": str(tmp_path),
         "KUBECONFIG": os.environ["KUBECONFIG"],
     }
