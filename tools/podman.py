@@ -15,12 +15,16 @@ from tools.stamps import VERSION
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["DOCKERFILE", "OFFICIAL_BASE", "ROOT", "Podman"]
+__all__ = ["DOCKERFILE", "OFFICIAL_BASE", "ROOT", "BuildError", "Podman"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 DOCKERFILE: Final = ROOT / "deploy/images/Dockerfile"
 OFFICIAL_BASE: Final = "docker.io/library/python:3.13-slim"
 _OWN_BASE: Final = "localhost/konductor-base:3.13"
+
+
+class BuildError(RuntimeError):
+    """An image was not built; the message has podman's output."""
 
 
 class Podman:
@@ -37,7 +41,7 @@ class Podman:
         fixed = ["--isolation=chroot", "--pull=never", *self.mounts]
         done = self.call("build", *fixed, *given, *options, f"--file={file}", f"--tag={name}", str(context))
         if done.returncode:
-            raise RuntimeError(done.stdout + done.stderr)
+            raise BuildError(f"{done.stdout}{done.stderr}podman could not build {name}")
         return done.stdout.split()[-1]
 
     def call(self, verb: str, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -8,6 +8,8 @@ import pytest
 from tests.deploy.rendering import ROOT
 from tests.support import needs
 from tools.cluster.images import OWN
+from tools.podman import DOCKERFILE, Podman
+from tools.tutorial import __main__ as tool
 
 pytestmark = pytest.mark.server
 
@@ -19,9 +21,11 @@ KUBECTL = """case "$*" in
 "config view"*) echo "$5" ;;
 *" get "*" namespace "*) echo "$NAMESPACE" ;;
 *" get "*" crd "*) echo "$CRD" ;;
+*" get nodes "*) echo "$LABELLED" ;;
 *"rollout status"*) [ -z "$UNREADY" ] ;;
 esac"""
 OURS = "konductor-system konductor-tutorial"
+LABEL = "app.kubernetes.io/managed-by=konductor-tutorial"
 
 
 @pytest.fixture
@@ -47,6 +51,7 @@ def test_it_creates_a_kind_cluster_that_stays_and_says_how_to_reach_and_delete_i
     assert done.returncode == 0, done.stderr
     assert [call.split()[1] for call in starting(calls, "kind")] == ["get", "create", "load", "load", "load"]
     assert starting(calls, "kind load") == [f"kind load docker-image --name=konductor-tutorial {each}" for each in OWN]
+    assert starting(calls, "kubectl label") == [f"kubectl label nodes --all {LABEL}"]
     assert len(starting(calls, "kubectl apply")) == 1
     assert "kind delete cluster --name=konductor-tutorial" in done.stdout
     (source,) = (line for line in done.stdout.splitlines() if line.startswith("  . "))
@@ -56,10 +61,18 @@ def test_it_creates_a_kind_cluster_that_stays_and_says_how_to_reach_and_delete_i
 
 
 def test_a_second_call_keeps_the_cluster_and_restarts_konductor_with_the_new_images(tutorial):
-    done, calls = tutorial(CLUSTERS="kind konductor-tutorial", NAMESPACE=OURS, CRD="crd")
+    done, calls = tutorial(CLUSTERS="kind konductor-tutorial", LABELLED="node/a", NAMESPACE=OURS, CRD="crd")
     assert done.returncode == 0, done.stderr
     assert not starting(calls, "kind create")
     assert starting(calls, "kubectl -n konductor-system rollout restart")
+
+
+def test_a_kind_cluster_that_only_has_the_same_name_is_left_alone(tutorial):
+    done, calls = tutorial(CLUSTERS="konductor-tutorial")
+    assert done.returncode == 1
+    assert "CONTEXT=kind-konductor-tutorial" in done.stderr
+    assert [call.split()[1] for call in calls if not call.startswith("docker info")] == ["get", "export", "get"]
+    assert f"--selector={LABEL}" in calls[-1]
 
 
 def test_a_named_context_gets_the_images_through_the_users_command(tutorial, tmp_path):
@@ -102,6 +115,17 @@ def test_an_installation_that_does_not_become_ready_says_where_to_look(tutorial)
     done, _ = tutorial("--context=test", UNREADY="1")
     assert done.returncode == 1
     assert "describe pods says why" in done.stderr
+
+
+def test_a_failed_build_ends_with_podmans_output(monkeypatch, tmp_path):
+    def podman(_, verb, *arguments):
+        return subprocess.CompletedProcess(arguments, int(verb == "build"), "", "no space left on device\n")
+
+    monkeypatch.setattr(Podman, "call", podman)
+    monkeypatch.setattr(tool, "prepare", lambda *_: Podman(tmp_path).build(DOCKERFILE, "koncli"))
+    monkeypatch.setattr("sys.argv", ["tutorial"])
+    with pytest.raises(SystemExit, match="no space left on device\npodman could not build koncli"):
+        tool.main()
 
 
 @pytest.mark.extended

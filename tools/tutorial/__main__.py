@@ -15,10 +15,12 @@ from typing import Final
 
 from tools.binaries import MissingProgramError, find
 from tools.cluster import clusters, images
-from tools.podman import Podman
+from tools.podman import BuildError, Podman
 
 NAME: Final = "konductor-tutorial"
 """Of the kind cluster, of the reader's namespace, and in the label that kustomization.yaml sets."""
+LABEL: Final = f"app.kubernetes.io/managed-by={NAME}"
+"""Marks the nodes of the kind cluster as ours."""
 SYSTEM: Final = "konductor-system"
 KUSTOMIZATION: Final = Path(__file__).parent
 
@@ -31,18 +33,25 @@ def _output(*command: str) -> str:
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
-def start_kind(kubeconfig: Path) -> None:
-    """Create the kind cluster unless it exists, and write its kubeconfig."""
+def start_kind(kubeconfig: Path, kubectl: list[str]) -> None:
+    """Create the kind cluster unless an earlier call has, and write its kubeconfig, which `kubectl` reads."""
     if lacks := clusters.kind_lacks():
         raise RefusedError(
             f"a kind cluster needs {' and '.join(lacks)}. To use a cluster that you have, name its context: "
             "make tutorial CONTEXT=minikube LOAD='minikube image load'"
         )
     options = (f"--name={NAME}", f"--kubeconfig={kubeconfig}")
-    if NAME in _output("kind", "get", "clusters").split():
-        clusters.run("kind", "export", "kubeconfig", *options)
-    else:
+    if NAME not in _output("kind", "get", "clusters").split():
         clusters.run("kind", "create", "cluster", *options, "--wait=3m")
+        clusters.run(*kubectl, "label", "nodes", "--all", LABEL)
+        return
+    clusters.run("kind", "export", "kubeconfig", *options)
+    if not _output(*kubectl, "get", "nodes", "--request-timeout=10s", "-o", "name", f"--selector={LABEL}"):
+        raise RefusedError(
+            f"kind has a cluster {NAME} without the label that make tutorial gives its own, so nothing was changed. "
+            f"Delete that cluster with kind delete cluster --name={NAME}, or install in it: "
+            f"make tutorial CONTEXT=kind-{NAME} LOAD='kind load docker-image --name={NAME}'"
+        )
 
 
 def is_installed(kubectl: list[str]) -> bool:
@@ -116,7 +125,7 @@ def prepare(context: str, load: list[str], folder: Path) -> str:
         clusters.copy_context(context, candidate)
         removal = shlex.join(["kubectl", f"--context={context}", "delete", "-k", "tools/tutorial"])
     else:
-        start_kind(candidate)
+        start_kind(candidate, kubectl)
         load = ["kind", "load", "docker-image", f"--name={NAME}"]
         removal = f"kind delete cluster --name={NAME}"
     again = is_installed(kubectl)
@@ -142,7 +151,7 @@ def main() -> None:
     given = parser.parse_args()
     try:
         print(prepare(given.context, given.load, given.folder))
-    except (RefusedError, MissingProgramError, subprocess.CalledProcessError, FileNotFoundError) as error:
+    except (RefusedError, BuildError, MissingProgramError, subprocess.CalledProcessError, FileNotFoundError) as error:
         raise SystemExit(str(error)) from None
 
 
