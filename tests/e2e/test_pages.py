@@ -62,12 +62,12 @@ def test_helm_installs_and_uninstalls_as_the_page_says_and_rolls_a_change_back(s
     page = "docs/install.md"
     starts = "helm ", "kubectl delete crd"
     install, uninstall, delete_rest = (block.text for block in blocks(page) if block.text.startswith(starts))
-    waits = f"--namespace {SYSTEM} --wait --timeout 3m"
+    (rollback,) = (block.text for block in blocks("docs/upgrades.md") if block.text.startswith("helm rollback"))
     for script in (
         "kubectl delete -k deploy/",
         install,
-        f"helm upgrade konductor deploy/chart --set redis.maxmemory=256mb {waits}",
-        f"helm rollback konductor {waits}",
+        f"helm upgrade konductor deploy/chart --set redis.maxmemory=256mb --namespace {SYSTEM} --wait --timeout 3m",
+        rollback.splitlines()[0].replace("REVISION", "1"),
         uninstall,
         delete_rest,
     ):
