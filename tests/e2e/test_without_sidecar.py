@@ -1,6 +1,7 @@
 """Pods with `sidecar: "false"` under a real kubelet, Job controller and admission policy."""
 
 import json
+import shlex
 
 import pytest
 
@@ -9,7 +10,7 @@ from tests.e2e.installation import CONTROLLER
 from tests.e2e.pods import annotated, job
 from tests.e2e.programs import konductor
 from tests.recipes.apps import CONTAINER, App, runnable, soon
-from tests.recipes.pages import manifests
+from tests.recipes.pages import block, manifests
 
 PAGE = "../without-a-sidecar"
 GRANT = "cd /var/run/konductor/grants/semaphore-warehouse; echo $(cat token) $(cat slot) $SLOT $KONDUCTOR_REDIS_URL"
@@ -86,7 +87,7 @@ def test_a_pod_whose_gate_a_user_removes_is_reported_and_deleted(namespace):
     App(namespace, "holder").starts()
     namespace.apply(pod("forced"))
     namespace.until_status("mutex/m", {"waiting": 1})
-    namespace("patch", "pod", "forced", "-p", json.dumps({"spec": {"schedulingGates": []}}))
+    namespace(*shlex.split(block("../wait-for", "schedulingGates").replace("NAME", "forced"))[1:])
     soon(lambda: "removed by hand" in namespace("get", "events"), "the pod has an Event")
     namespace("wait", "--for=delete", "pod/forced", "--timeout=60s")
     namespace.until_status("mutex/m", {"waiting": 0, "holder": "holder"})
