@@ -424,6 +424,18 @@ def test_an_outage_is_retried_with_backoff() -> None:
     assert stage.result
 
 
+@pytest.mark.parametrize("outages, warnings", [([2], 0), ([2, 2], 0), ([60], 1), ([4, 4], 2)])
+@pytest.mark.parametrize("hint, advice", [("", ""), ("is it running?", "; is it running?")])
+def test_each_outage_of_some_seconds_is_logged_once_as_a_warning(outages, warnings, hint, advice) -> None:
+    stage = waiting()
+    for seconds in outages:
+        for _ in range(seconds + 1):
+            stage.fail(Unavailable("Redis at x cannot be reached", hint=hint, passing=True))
+            stage.answer(False, after=1)  # noqa: FBT003
+        queued(stage)
+    assert stage.warned == [f"Redis at x cannot be reached, still waiting for semaphore/x{advice}"] * warnings
+
+
 def test_at_the_deadline_an_outage_raises_its_own_error() -> None:
     stage = Stage(acquire(a_request(), 3 * SECOND))
     stage.fail(AWAY, after=2)

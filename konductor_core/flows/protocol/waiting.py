@@ -24,6 +24,8 @@ CLEANUP_TIMEOUT: Final = 2.0
 """Seconds for the call that ends a wait. If it fails, TTLs remove the waiter."""
 WARN_MISSING_AFTER: Final = 3.0
 """Seconds after which a missing object is logged as a warning."""
+WARN_OUTAGE_AFTER: Final = 3.0
+"""The same for an outage of Redis, counted from the first failed call."""
 
 
 class WaitDeadline:
@@ -37,6 +39,7 @@ class WaitDeadline:
         self._failures = 0
         self._connected = False
         self._warn_at = 0.0
+        self._warn_of_outage_at = math.inf
 
     def left(self, now: float) -> float:
         """Return the seconds to the deadline: at least zero, infinite without a timeout."""
@@ -87,6 +90,12 @@ class WaitDeadline:
         if not temporary or now >= self.at:
             raise error
         yield from self.report(f"{error.message}, trying again")
+        if not self._failures:
+            self._warn_of_outage_at = now + WARN_OUTAGE_AFTER
+        elif now >= self._warn_of_outage_at:
+            self._warn_of_outage_at = math.inf
+            advice = f"; {error.hint}" if error.hint else ""
+            yield Warn(f"{error.message}, still waiting for {self.what}{advice}")
         backoff = min(LONGEST_BACKOFF, FIRST_BACKOFF * 2**self._failures)
         self._failures = min(self._failures + 1, 10)
         yield Sleep(min(backoff * JITTER.uniform(0.5, 1.0), self.left(now)))
