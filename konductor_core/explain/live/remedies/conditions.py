@@ -43,7 +43,8 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:
         listing = command_line("kubectl", "-n", target.namespace, "get", "jobs", f"--selector={target.name[1:-1]}")
         yield Remedy("see which Jobs have these labels", listing, "inspect")
         if condition.outlook == "absent":
-            yield Remedy(f"apply the missing Jobs of {target.id}; if the pod has a run, their pods need the same")
+            same_run = "if the waiting pod has a run, only Jobs of that run count"
+            yield Remedy(f"apply the missing Jobs of {target.id}; {same_run}")
     elif condition.outlook == "absent" and condition.word:  # a Job of another run has the name
         # That Job may be a migration that still runs, so no command deletes it.
         yield Remedy(f"see whether {target.id} has ended, and which run is newer", describe(target), "inspect")
