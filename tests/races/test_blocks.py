@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import pickle
 import subprocess
 import sys
@@ -409,6 +410,7 @@ def test_a_block_gives_back_whichever_call_at_its_end_a_signal_interrupts(k: Kon
                 if len(calls) > number:
                     raise InterruptedError
 
+        gc.disable()  # Python drops an exception in a callback that the collector runs for another test's garbage
         try:
             with held:
                 sys.setprofile(interrupt)
@@ -417,4 +419,6 @@ def test_a_block_gives_back_whichever_call_at_its_end_a_signal_interrupts(k: Kon
         else:
             sys.setprofile(None)
             break
+        finally:
+            gc.enable()
     assert len(calls) > 10
