@@ -89,8 +89,8 @@ class Follower:
     would be more often than one of all objects in `rest` seconds. If Redis is far away, `at_once` objects are read at
     the same time, in threads.
 
-    `finish` is called after the objects were listed or read, and every few seconds. In a busy namespace, one call
-    covers several rounds.
+    `finish` is called after the objects were listed or read, and every few seconds, or every `rest` seconds if that is
+    longer. In a busy namespace, one call covers several rounds.
     """
 
     def __init__(
@@ -199,7 +199,8 @@ class Follower:
         # Each nudge starts a round. Without this pause, the nudges of a busy namespace would pile up.
         ended = time.monotonic()
         self._is_unfinished, self._finish_at = False, ended + max(LOOK, 2 * (ended - began))
-        self._finish_again_at = ended + min(max(UNANNOUNCED, 50 * (ended - began)), HEARTBEAT / 1000)
+        pause = max(UNANNOUNCED, self._rest, 50 * (ended - began))
+        self._finish_again_at = ended + min(pause, HEARTBEAT / 1000)
         return True
 
     def _read_each(self, keys: Sequence[Key]) -> Iterator[tuple[Key, int | None]]:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from playwright.sync_api import expect
 
+from koncli.ui.feeds import REST
 from koncli.ui.namespaces import FOLLOWED
 from konductor_core import Konductor
 from tests.ui.pages import commands
@@ -37,7 +38,8 @@ def test_two_thousand_objects_can_be_searched_and_cost_redis_few_commands(
         context.new_page().goto(served.page(path))
     with valkey_server.client() as client:
         began, before = commands(client)
-        page.wait_for_timeout(4_000)  # nothing happens, and that is what is counted
+        # Nothing happens, and that is what is counted. The commands come in rounds, so a rate needs several.
+        page.wait_for_timeout(3 * REST * 1000)
         ended, after = commands(client)
     assert (after - before) / (ended - began) < 5
 

@@ -278,6 +278,16 @@ def test_a_pod_with_wait_for_appears_without_a_nudge_and_counts_as_a_waiter(cli,
     assert "1 waiter" in plain(head(board.picture(), 0))
 
 
+@pytest.mark.parametrize("rest, times", [(0, [0, 3, 6, 9]), (5, [0, 5, 10])])
+def test_an_idle_namespace_is_read_no_more_often_than_the_rest_allows(cli, now, rest, times):
+    finished = []
+    follower = Follower(cli.k, list, lambda _: -1, rest=rest, finish=lambda: finished.append(second))
+    for second in range(11):  # noqa: B007 - `finish` reads it
+        follower.read_due()
+        now.seconds += 1
+    assert finished == times
+
+
 def test_a_lease_that_is_bound_to_a_pod_does_not_last_for_ever() -> None:
     holder = Holder(holder="p", permits=1, token=1, since_ms=0, expires_ms=None, grace_ms=30_000)
     shown = sections(picture(replace(semaphore("s", 1, 0), holders=(holder,))), 50.0)
