@@ -71,6 +71,7 @@ def test_a_kind_cluster_that_only_has_the_same_name_is_left_alone(tutorial):
     done, calls = tutorial(CLUSTERS="konductor-tutorial")
     assert done.returncode == 1
     assert "CONTEXT=kind-konductor-tutorial" in done.stderr
+    assert "kind delete" not in done.stderr, "the cluster may be somebody else's"
     assert [call.split()[1] for call in calls if not call.startswith("docker info")] == ["get", "export", "get"]
     assert f"--selector={LABEL}" in calls[-1]
 

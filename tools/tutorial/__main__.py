@@ -49,7 +49,7 @@ def start_kind(kubeconfig: Path, kubectl: list[str]) -> None:
     if not _output(*kubectl, "get", "nodes", "--request-timeout=10s", "-o", "name", f"--selector={LABEL}"):
         raise RefusedError(
             f"kind has a cluster {NAME} without the label that make tutorial gives its own, so nothing was changed. "
-            f"Delete that cluster with kind delete cluster --name={NAME}, or install in it: "
+            "If that cluster is yours, and Konductor may be installed in it, run: "
             f"make tutorial CONTEXT=kind-{NAME} LOAD='kind load docker-image --name={NAME}'"
         )
 
