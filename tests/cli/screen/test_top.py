@@ -279,10 +279,11 @@ def test_a_pod_with_wait_for_appears_without_a_nudge_and_counts_as_a_waiter(cli,
 
 
 @pytest.mark.parametrize("rest, times", [(0, [0, 3, 6, 9]), (5, [0, 5, 10])])
-def test_an_idle_namespace_is_read_no_more_often_than_the_rest_allows(cli, now, rest, times):
+def test_an_idle_namespace_is_read_no_more_often_than_the_rest_allows(now, rest, times):
     finished = []
-    follower = Follower(cli.k, list, lambda _: -1, rest=rest, finish=lambda: finished.append(second))
-    for second in range(11):  # noqa: B007 - `finish` reads it
+    began = now.seconds
+    follower = Follower(None, list, lambda _: -1, rest=rest, finish=lambda: finished.append(now.seconds - began))
+    for _ in range(11):
         follower.read_due()
         now.seconds += 1
     assert finished == times
