@@ -38,6 +38,7 @@ class HoldLoop:
         self._say = say
         self._may_stop = may_stop
         self._known: dict[str, dict[str, TendedHold]] = {}
+        self._tending = asyncio.Lock()
         self._starts: dict[Pod, decisions.FailedStart] = {}
         self._deleting: dict[Pod, asyncio.Task[None]] = {}
 
@@ -52,6 +53,10 @@ class HoldLoop:
 
     async def tend(self, *, is_over: bool = False) -> None:
         """Renew the holds of the run's pods, or end them. All of them end if the run `is_over`."""
+        async with self._tending:  # the run can end during a look, and both calls change the known holds
+            await self._tend(is_over=is_over)
+
+    async def _tend(self, *, is_over: bool) -> None:
         asking = [pod for pod in self._cluster.pods if pod.spec.coordination.hold_until]
         homes = {pod.identity.namespace for pod in asking}
         for namespace in {pod.spec.coordination.acquire_namespace or pod.identity.namespace for pod in asking}:

@@ -91,6 +91,18 @@ async def test_the_hold_of_each_run_ends_with_its_own_barrier(k, tmp_path):
         await eventually(lambda: held_keys(k) == ["b"], "two holds have ended")
 
 
+async def test_a_run_can_end_during_the_look_that_ends_a_hold(k, tmp_path):
+    k.mutex("m").define(keyed=True)
+    k.barrier("b").define(1, timeout="1h")
+    pods = [pod_of(tmp_path, "a", acquire_mutex="m/k", hold_until="barrier/b")]
+    lock(k, "a", "k", hold="barrier/b").release()
+    k.barrier("b").arrive("test")
+    async with AsyncKonductor(k.settings.redis_url, namespace="default") as client:
+        loop = holds.HoldLoop(client, SimpleNamespace(pods=pods, jobs=[]), Mock(), may_stop=True)
+        await asyncio.gather(loop.tend(), loop.tend(is_over=True))
+    assert held_keys(k) == []
+
+
 async def test_the_pods_of_a_hold_that_cannot_start_give_way_together(k, tmp_path):
     k.mutex("m").define(keyed=True)
     k.barrier("b").define(1, timeout="1h")
