@@ -370,6 +370,26 @@ def test_an_arrival_that_waits_for_its_barrier_retries_during_an_outage() -> Non
     assert stage.result.counted
 
 
+def test_an_arrival_that_waits_for_its_barrier_warns_of_each_outage() -> None:
+    stage = Stage(arrive(KEYS, "a", 60 * SECOND))
+    arrived(stage, "absent")
+    stage.answer()
+    for _ in range(2):
+        for _ in range(5):
+            stage.fail(AWAY)
+            stage.answer(after=1)
+        stage.answer()
+        arrived(stage, "absent")
+    assert stage.warned.count("Redis at x cannot be reached, still waiting for barrier/b") == 2
+
+
+def test_an_arrival_that_waits_for_its_barrier_outlasts_a_server_that_has_forgotten_its_user() -> None:
+    stage = Stage(arrive(KEYS, "a", 60 * SECOND))
+    arrived(stage, "absent")
+    stage.fail(Unavailable("Redis at x refuses the user", forgotten=True))
+    stage.at(Sleep)
+
+
 def test_arrive_and_wait_waits_for_the_cycle_and_the_epoch_of_the_arrival() -> None:
     stage = Stage(arrive_and_wait(KEYS, "a", None, 0, who="pod-a a"))
     arrived(stage, cycle="3")

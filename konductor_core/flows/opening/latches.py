@@ -316,6 +316,7 @@ def _repeat_until_created(keys: ObjectKeys, call: Call, exist_ms: int) -> Flow[A
     """Repeat a call, which counts nothing while its object is absent, until the object exists or the deadline."""
     now = yield Clock()
     deadline = WaitDeadline(keys.id, exist_ms, now)
+    deadline.connected()  # Redis has answered that the object is absent
     yield from deadline.report(f"{keys.id} does not exist yet")
     subscribed = False
     while True:
@@ -324,6 +325,7 @@ def _repeat_until_created(keys: ObjectKeys, call: Call, exist_ms: int) -> Flow[A
                 yield Subscribe(keys.state, deadline.call_timeout(now))
                 subscribed = True
             answer: Answer = yield call
+            deadline.connected()
             now = yield Clock()
             if answer.reply[0] != Code.ABSENT or now >= deadline.at:
                 return answer
