@@ -42,7 +42,7 @@ ON_CLUSTER = $(BIN)/python -m tools.cluster --kubernetes='$(KUBERNETES)' --conte
 # What `make images` builds with, and the registry in the images' names.
 DOCKER ?= docker
 IMAGES ?= $(shell sed -n 's/^  registry: //p' deploy/chart/values.yaml)
-# What is added to each build, such as --platform, --push, or --build-arg BASE=docker.io/library/python:3.13-slim@sha256:...
+# What is added to each build, such as --platform, --push, or --build-arg BASE=docker.io/library/python:3.13-slim-trixie@sha256:...
 BUILD_ARGS ?=
 # For `make deploy`: another context than the current one, and what is added to each push and to `helm upgrade`.
 CONTEXT ?=

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import configparser
+import re
 import shutil
 import subprocess
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -15,12 +17,35 @@ from tools.stamps import VERSION
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["DOCKERFILE", "OFFICIAL_BASE", "ROOT", "BuildError", "Podman"]
+__all__ = ["DOCKERFILE", "ROOT", "Base", "BuildError", "Podman"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 DOCKERFILE: Final = ROOT / "deploy/images/Dockerfile"
-OFFICIAL_BASE: Final = "docker.io/library/python:3.13-slim"
-_OWN_BASE: Final = "localhost/konductor-base:3.13"
+
+
+@dataclass(frozen=True)
+class Base:
+    """The image that a build starts from: a version of Python on a release of Debian."""
+
+    python: str
+    debian: str
+
+    @classmethod
+    def of(cls, dockerfile: Path) -> Base:
+        """Return the base that the Dockerfile of this or an earlier release needs."""
+        defaults = dict(re.findall(r"^ARG (\w+)=(.*)$", dockerfile.read_text(encoding="utf-8"), re.MULTILINE))
+        # Up to 0.5.0 the Dockerfile names no release of Debian, and builds only on bookworm.
+        return cls(defaults["PYTHON"], defaults.get("DEBIAN", "bookworm"))
+
+    @property
+    def official(self) -> str:
+        """The name of the official image."""
+        return f"docker.io/library/python:{self.python}-slim-{self.debian}"
+
+    @property
+    def stand_in(self) -> str:
+        """The name of the image that tools/base-image makes where no registry answers."""
+        return f"localhost/konductor-base:{self.python}-{self.debian}"
 
 
 class BuildError(RuntimeError):
@@ -28,12 +53,12 @@ class BuildError(RuntimeError):
 
 
 class Podman:
-    """podman, with the base image and with `mounts` for pip. `folder` takes a file with pip's settings."""
+    """podman, with the base of `dockerfile` and with `mounts` for pip. `folder` takes a file with pip's settings."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, dockerfile: Path = DOCKERFILE) -> None:
         self._runtime = [f"--runtime={path}" for path in [shutil.which("runc")] if path]
         self.mounts = list(_settings_of_pip(folder / "pip.conf"))
-        self.base = self._base()
+        self.base = self._image_of(Base.of(dockerfile))
 
     def build(self, file: Path, name: str, *options: str, context: Path = ROOT) -> str:
         """Build an image of a checkout and return its digest, which tells whether two are the same."""
@@ -49,16 +74,17 @@ class Podman:
         command = ["podman", *self._runtime, verb, *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - our own arguments
 
-    def _base(self) -> str:
+    def _image_of(self, base: Base) -> str:
         """Return the official image of Python, or without a registry one like it."""
-        for name in (OFFICIAL_BASE, _OWN_BASE):
+        for name in (base.official, base.stand_in):
             if self.call("image", "exists", name).returncode == 0:
                 return name
-        if self.call("pull", "--quiet", OFFICIAL_BASE).returncode == 0:
-            return OFFICIAL_BASE
-        python = from_conda(PACKAGES["python3.13"]).parent
-        subprocess.run([ROOT / "tools/base-image", python, _OWN_BASE], stdout=sys.stderr, check=True)  # noqa: S603
-        return _OWN_BASE
+        if self.call("pull", "--quiet", base.official).returncode == 0:
+            return base.official
+        python = from_conda(PACKAGES[f"python{base.python}"]).parent
+        command = [str(ROOT / "tools/base-image"), str(python), base.debian, base.stand_in]
+        subprocess.run(command, stdout=sys.stderr, check=True)  # noqa: S603
+        return base.stand_in
 
 
 def _settings_of_pip(file: Path) -> Iterator[str]:

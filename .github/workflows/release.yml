@@ -73,7 +73,8 @@ jobs:
           }
           registry=$(sed -n 's/^  registry: //p' deploy/chart/values.yaml)
           python=$(sed -n 's/^ARG PYTHON=//p' deploy/images/Dockerfile)
-          base=$(pinned "docker.io/library/python:$python-slim")
+          debian=$(sed -n 's/^ARG DEBIAN=//p' deploy/images/Dockerfile)
+          base=$(pinned "docker.io/library/python:$python-slim-$debian")
           make images DOCKER='docker buildx' IMAGES="$registry" SOURCE="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
             BUILD_ARGS="--platform linux/amd64,linux/arm64 --build-arg BASE=$base --provenance=false \
               --output type=image,push=true,rewrite-timestamp=true"

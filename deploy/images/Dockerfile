@@ -7,7 +7,9 @@
 #
 # The same base, wheel and lock files give the same images. Releases name the base by its digest.
 ARG PYTHON=3.13
-ARG BASE=docker.io/library/python:${PYTHON}-slim
+# A tag without the Debian release would move to the next one, on which bundle.py has never run.
+ARG DEBIAN=trixie
+ARG BASE=docker.io/library/python:${PYTHON}-slim-${DEBIAN}
 
 FROM ${BASE} AS runtime
 COPY deploy/images/bundle.py deploy/images/build.txt /src/

@@ -152,9 +152,15 @@ def _write_image() -> None:
     status = IMAGE / "var/lib/dpkg/status.d"
     status.mkdir(parents=True)
     for path in LIBRARIES.glob("*.so*"):
-        for line in _run("dpkg", "-S", f"*/{path.name}", check=False).splitlines():
-            package = line.partition(":")[0]
+        for package in owners(_run("dpkg", "-S", f"*/{path.name}", check=False)):
             (status / package).write_text(_run("dpkg", "-s", package), encoding="utf-8")
+
+
+def owners(listing: str) -> set[str]:
+    """Return the packages in the output of `dpkg -S`, whose lines are `PACKAGE[:ARCH][, PACKAGE...]: PATH`."""
+    # Lines of any other form, such as "diversion by libc6 from: PATH", name no owner.
+    lists = re.findall(r"^(\S+(?:, \S+)*): /", listing, re.MULTILINE)
+    return {package.partition(":")[0] for names in lists for package in names.split(", ")}
 
 
 def _run(*command: str | Path, check: bool = True) -> str:

@@ -12,7 +12,7 @@ import pytest
 from konductor_webhook.injection.limits import KONCLI_MEMORY
 from tests.deploy.rendering import ROOT
 from tests.images.engine import Engine
-from tools.podman import DOCKERFILE
+from tools.podman import DOCKERFILE, Base
 from tools.stamps import REGISTRY, VERSION
 
 if TYPE_CHECKING:
@@ -121,6 +121,12 @@ def test_no_image_has_pip_or_a_program_that_changes_the_user(engine: Engine, ima
     sources = [each.name for each in files if each.name.startswith("opt/") and each.name.endswith(".py")]
     compiled = {each.name for each in files if each.name.endswith(".pyc")}
     assert len(compiled) >= len(sources) > 500
+
+
+def test_scanners_find_the_debian_release_of_the_dockerfile_and_the_package_of_its_c_library(engine: Engine) -> None:
+    script = "print(open('/etc/os-release').read(), open('/var/lib/dpkg/status.d/libc6').read(), sep='')"
+    lines = engine.run(tag(SMALLEST), "/opt/konductor/python/bin/python3", "-c", script).stdout.splitlines()
+    assert {f"VERSION_CODENAME={Base.of(DOCKERFILE).debian}", "Package: libc6"} <= set(lines)
 
 
 def test_python_takes_all_byte_code_of_an_image_without_a_look_at_the_source(engine: Engine) -> None:

@@ -75,6 +75,8 @@ def test_a_cluster_of_kind_gets_the_images_of_the_release_that_an_upgrade_starts
     for name in ("__init__.py", "dist.py"):
         (release / name).touch()
     (release.parent / "pyproject.toml").write_text('project.version = "0.0.7"')
+    (release.parent / "deploy/images").mkdir(parents=True)
+    (release.parent / "deploy/images/Dockerfile").write_text("ARG PYTHON=3.13\n")
     (tmp_path / "git").write_text(f'#!/bin/sh\n[ "$1" != clone ] || {shutil.which("cp")} -r {release.parent} "$5"\n')
     (tmp_path / "git").chmod(0o755)
     done, calls = machine("tools.cluster", "--release=abc", *probe(tmp_path), programs=["docker", "kind", "make"])
@@ -83,3 +85,4 @@ def test_a_cluster_of_kind_gets_the_images_of_the_release_that_an_upgrade_starts
     (load,) = (call.split() for call in calls if call.startswith("kind load"))
     assert [image.rpartition("/")[2] for image in load[-2:]] == ["konductor-slim:abc", "konductor:abc"]
     assert all(f"--tag={image} " in call for image, call in zip(load[-2:], built, strict=True))
+    assert all("BASE=docker.io/library/python:3.13-slim-bookworm " in call for call in built)

@@ -14,6 +14,7 @@ import yaml
 
 from tests.support import needs
 from tools import dist
+from tools.podman import DOCKERFILE, Base
 from tools.stamps import REGISTRY, VERSION
 
 if TYPE_CHECKING:
@@ -106,7 +107,7 @@ def test_a_release_signs_what_it_pushed_and_its_chart_names_the_images_by_digest
             shutil.move(clone / "notes.md", clone / "assets/notes.md")
 
     said = calls.read_text(encoding="utf-8")
-    assert re.search(r"make images DOCKER=docker buildx .*BASE=docker.io/library/python:[\d.]+-slim@sha256:", said)
+    assert re.search(f"make images DOCKER=docker buildx .*BASE={Base.of(DOCKERFILE).official}@sha256:", said)
     assert f"cosign sign --yes {REGISTRY}/koncli@{DIGEST}\n" in said
     assert f"cosign sign --yes {REGISTRY}/charts/konductor@{DIGEST}\n" in said
     pinned = re.findall(r"^make chart PINNED=(.*)$", said, re.MULTILINE)[0].split()

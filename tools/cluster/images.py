@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from tools import dist
 from tools.cluster.clusters import run
-from tools.podman import DOCKERFILE, OFFICIAL_BASE, Podman
+from tools.podman import DOCKERFILE, Base, Podman
 from tools.stamps import REGISTRY, VERSION
 
 if TYPE_CHECKING:
@@ -44,7 +44,8 @@ def own_with_podman(podman: Podman) -> None:
 def with_docker() -> None:
     """Build all images in Docker."""
     own_with_docker()
-    run("docker", "build", _KONCLI, f"--build-arg=BASE={OFFICIAL_BASE}", f"--tag={OF_TESTS}", _FILE.parent)
+    base = Base.of(DOCKERFILE).official
+    run("docker", "build", _KONCLI, f"--build-arg=BASE={base}", f"--tag={OF_TESTS}", _FILE.parent)
 
 
 def with_podman(folder: Path) -> None:

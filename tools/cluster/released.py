@@ -8,7 +8,7 @@ import tomllib
 from typing import TYPE_CHECKING, Literal
 
 from tools.cluster.clusters import run
-from tools.podman import DOCKERFILE, ROOT, Podman
+from tools.podman import DOCKERFILE, ROOT, Base, Podman
 from tools.stamps import REGISTRY
 
 if TYPE_CHECKING:
@@ -29,7 +29,8 @@ def build(commit: str, folder: Path, engine: Literal["docker", "podman"]) -> lis
         names.append(f"{REGISTRY}/{target}:{commit}")
         options = (f"--target={target}", f"--build-arg=VERSION={version}")
         if engine == "docker":
-            run("docker", "build", f"--file={dockerfile}", f"--tag={names[-1]}", *options, clone)
+            base = f"--build-arg=BASE={Base.of(dockerfile).official}"
+            run("docker", "build", f"--file={dockerfile}", f"--tag={names[-1]}", base, *options, clone)
         else:
-            Podman(folder).build(dockerfile, names[-1], *options, context=clone)
+            Podman(folder, dockerfile).build(dockerfile, names[-1], *options, context=clone)
     return names
