@@ -7,12 +7,12 @@ import pytest
 from konductor_core import Kind
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from tests.controller.emulation import pods, workloads
-from tests.controller.emulation.api import JOBS, PODS
+from tests.controller.emulation.api import JOBS, PODS, WAIT_RECORDS
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tools.releases import SIXTH, since
+from tools.releases import SEVENTH, SIXTH, since
 
-pytestmark = [pytest.mark.extended, pytest.mark.parametrize("release", since(SIXTH), indirect=True)]
+pytestmark = pytest.mark.extended
 
 BARE = {"konductor.io/acquire-mutex": "m", "konductor.io/sidecar": "false"}
 
@@ -42,6 +42,7 @@ async def starts(stage, name):
     await eventually(lambda: not stage.api.get_object(PODS, "etl", name)["spec"]["schedulingGates"], f"{name} starts")
 
 
+@pytest.mark.parametrize("release", since(SIXTH), indirect=True)
 async def test_a_bound_lease_is_restored_from_its_pod_and_ends_with_it(versions, any_server, tmp_path, monkeypatch):
     async def leases():
         status = await stage.konductor.mutex("m").status()
@@ -65,6 +66,7 @@ async def test_a_bound_lease_is_restored_from_its_pod_and_ends_with_it(versions,
             await starts(stage, "second")
 
 
+@pytest.mark.parametrize("release", since(SIXTH), indirect=True)
 async def test_a_wait_record_starts_a_replacement_after_the_job_is_gone(versions, any_server, tmp_path, monkeypatch):
     async with Stage(any_server.url) as stage:
         owner = {"apiVersion": "batch/v1", **await pods.job(stage, "load", 2)}
@@ -76,4 +78,49 @@ async def test_a_wait_record_starts_a_replacement_after_the_job_is_gone(versions
         await workloads.remove_job(stage, "migrate")
         async with controller_of(versions[1], stage, tmp_path, monkeypatch):
             await add_gated(stage, "replacement", **waiter)
+            await starts(stage, "replacement")
+
+
+def recorded(stage):
+    """Return the conditions that the WaitRecords list."""
+    names = [name for resource, _, name in stage.api.objects if resource == WAIT_RECORDS]
+    records = filter(None, (stage.api.get_object(WAIT_RECORDS, "etl", name) for name in names))
+    return {condition for record in records for condition in record["spec"]["passed"]}
+
+
+async def add_ended_job(stage, name, state):
+    labels, status = {"stage": name.partition("-")[0]}, workloads.ended(state)
+    # A pod has witnessed only the Jobs that ended after its creation.
+    status["conditions"][0]["lastTransitionTime"] = "2026-01-01T00:01:00Z"
+    await stage.api.add(JOBS, name, "etl", metadata={"labels": labels}, spec={}, status=status)
+
+
+@pytest.mark.parametrize("release", since(SEVENTH), indirect=True)
+@pytest.mark.parametrize("record", ["complete", "partial"])
+async def test_records_of_names_and_selectors_outlast_their_jobs(versions, any_server, tmp_path, monkeypatch, record):
+    jobs = {"migrate": "Complete", "audit": "Failed", "extract-a": "Complete", "extract-b": "Complete"}
+    wait_for = "job/migrate, job/audit=Finished, job[stage=extract]:2, job/last"
+    passed = {"etl/job/migrate=Complete", "etl/job/audit=Finished", "etl/job[stage=extract]=Complete:2"}
+    async with Stage(any_server.url) as stage:
+        owner = {"apiVersion": "batch/v1", **await pods.job(stage, "load", 2)}
+        waiter = {"ownerReferences": [owner], "annotations": {"konductor.io/wait-for": wait_for}}
+        async with controller_of(versions[0], stage, tmp_path, monkeypatch):
+            await add_gated(stage, "first", creationTimestamp="2026-01-01T00:00:00Z", **waiter)
+            for name, state in jobs.items():
+                await add_ended_job(stage, name, state)
+            await eventually(lambda: len(recorded(stage)) == len(passed), "the three conditions are recorded")
+            assert recorded(stage) == passed
+            if record == "complete":
+                await add_ended_job(stage, "last", "Complete")
+                await starts(stage, "first")
+                await workloads.remove_job(stage, "last")
+        await pods.delete(stage, "first")
+        for name in jobs:
+            await workloads.remove_job(stage, name)
+        async with controller_of(versions[1], stage, tmp_path, monkeypatch):
+            await add_gated(stage, "replacement", creationTimestamp="2026-01-01T00:02:00Z", **waiter)
+            if record == "partial":
+                await eventually(lambda: "job/last" in str(stage.api.events("replacement")), "it waits for the rest")
+                assert stage.api.get_object(PODS, "etl", "replacement")["spec"]["schedulingGates"]
+                await add_ended_job(stage, "last", "Complete")
             await starts(stage, "replacement")
