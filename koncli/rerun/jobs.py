@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from konductor_core.check.commands import steps_of
 from konductor_core.errors import InvalidInput
 from konductor_core.gates.evaluate import reference_of
+from konductor_core.gates.selections import is_of_run
 from konductor_core.models.wait_conditions import JobSelector
 from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK, Annotation
 from konductor_core.pods.coordination import Coordination
@@ -117,7 +118,7 @@ class PipelineJob(KubeJob):
 
     def has_selector_for(self, job: PipelineJob, *states: str) -> bool:
         """Tell if a selector of its `wait-for` waits for another Job to be in one of these states."""
-        if job is self or self.run not in {"", job.run}:
+        if job is self or not is_of_run(job.run, self.run, is_selected=True):
             return False
         return any(each.wanted in states and selects(each.name, job.own_labels) for each in self._selectors)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from konductor_core.errors import Denied
+from konductor_core.gates.selections import is_of_run
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -23,7 +24,7 @@ def futile_waits(jobs: Mapping[str, PipelineJob], starting: Mapping[str, Pipelin
             awaited, waits = jobs.get(name), f"job/{job.name} will wait for job/{name}"
             if awaited is None or not awaited.exists:
                 yield f"{waits}, which is gone: apply its manifest again"
-            elif job.run and awaited.run and job.run != awaited.run:
+            elif not is_of_run(awaited.run, job.run, is_selected=False):
                 yield f"{waits}, which is of run {awaited.run}: replace it with the Job of run {job.run}"
             elif awaited.outcome == "Failed":
                 yield f"{waits}, which has failed: run that Job again too"

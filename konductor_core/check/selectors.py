@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from konductor_core.explain.live.sentences import counted
+from konductor_core.gates.selections import is_of_run
 from konductor_core.models.wait_conditions import FINISHED, JobSelector
 from konductor_core.values.selectors import selects
 
@@ -68,4 +69,4 @@ def _has_labels(workload: Workload, selector: ObjectRef) -> bool:
 
 def _may_be_of_run(workload: Workload, waiter: Workload) -> bool:
     depends_on_time = bool(workload.run) and "$(scheduled" in waiter.run_pattern + workload.run_pattern
-    return waiter.run in {"", workload.run} or depends_on_time
+    return is_of_run(workload.run, waiter.run, is_selected=True) or depends_on_time

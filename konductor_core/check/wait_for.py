@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.findings import finding
+from konductor_core.gates.selections import is_of_run
 from konductor_core.gates.wait_for import is_remembered
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import StatusField
@@ -54,7 +55,7 @@ def of_other_run(search: Search) -> Iterator[Finding]:
     """Find waits for a Job whose run differs from that of the pod."""
     for waiter, job in _awaited_jobs(search):
         depends_on_time = "$(scheduled" in waiter.run_pattern + job.run_pattern
-        if waiter.run and job.run and waiter.run != job.run and not depends_on_time:
+        if not is_of_run(job.run, waiter.run, is_selected=False) and not depends_on_time:
             text = (
                 f"{waiter.ref.id} of run {waiter.run} waits for {waiter.name_of(job.ref)}, which is of run {job.run}: "
                 f"give both the same {Annotation.RUN}"

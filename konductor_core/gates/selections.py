@@ -13,9 +13,12 @@ NAMED: Final = 3
 """The number of Jobs that a message names."""
 
 
-def is_of_run(job: Fact, run: str) -> bool:
-    """Tell if a selected Job counts for a pod of this run. Unlike a named Job, one without a run is of no run."""
-    return not run or job.run == run
+def is_of_run(job_run: str, run: str, *, is_selected: bool) -> bool:
+    """Tell if a Job of `job_run` counts for a pod of `run`, which names the Job or selects it by its labels."""
+    if not run or job_run == run:
+        return True
+    # Labels also match the Jobs of other pipelines, so only a name vouches for a Job without a run.
+    return not job_run and not is_selected
 
 
 def selection_fact(jobs: Mapping[str, Fact], run: str) -> Fact:

@@ -7,11 +7,11 @@ one. And the leftovers of an earlier release meet no condition.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from konductor_core.gates.evaluate import GATES_FROM, check_condition, forbidden, reference_of
 from konductor_core.gates.facts import QUOTED, Fact
-from konductor_core.gates.selections import NAMED, lacking_jobs
+from konductor_core.gates.selections import NAMED, is_of_run, lacking_jobs, selection_fact
 from konductor_core.models import Check
 from konductor_core.models.gate import AMOUNTS, REPLICATED
 from konductor_core.models.wait_conditions import JobEnd, StatusField
@@ -19,23 +19,39 @@ from konductor_core.values.origins import PastWait
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
+    "LINGERING",
+    "PASSED",
+    "KnownJobs",
     "Outlook",
     "Unmet",
+    "deciding_fact",
     "ended_waits",
     "has_changed",
     "is_remembered",
-    "job_decides",
     "subject_of",
     "unmet_conditions",
 ]
 
 Outlook = Literal["pending", "absent", "failed"]
+
+PASSED: Final = Fact("passed")
+"""Stands for Jobs that a pod no longer needs. It meets the condition."""
+LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
+"""Stands for a Job without a success that was deleted just now. Else a pod would start before the Job's correction."""
+
+
+class KnownJobs(NamedTuple):
+    """The Jobs of one condition by name: those that exist, those that ended during the wait, and those that linger."""
+
+    present: Mapping[str, Fact]
+    deleted: Mapping[str, Fact]
+    lingering: Collection[str]
 
 
 class Unmet(NamedTuple):
@@ -88,15 +104,35 @@ def is_remembered(condition: Condition) -> bool:
     return condition.type == "Job" and condition.wanted != "Running"
 
 
-def job_decides(job: Fact | None, run: str) -> bool:
-    """Tell if the state of a Job counts for a pod of this run, whatever is remembered of an earlier Job of its name."""
-    if job is not None and job.jobs is not None:  # that fewer Jobs are left than were passed does not matter
-        return any(not each.is_deleting and "Complete" not in each.states for each in job.jobs.values())
-    return job is not None and not job.is_deleting and not _is_of_other_run(job, run)
+def deciding_fact(condition: Condition, known: KnownJobs, run: str, *, has_passed: bool) -> Fact | None:
+    """Return the fact that decides a condition on Jobs, or None if no Job counts. The first row that fits decides."""
+    if is_selector(condition.name):
+        names = {*known.present, *known.deleted, *known.lingering}
+        jobs = {name: job for name in names if (job := _selected_job(name, known))}
+        if has_passed and all(job.is_deleting or "Complete" in job.states for job in jobs.values()):
+            return PASSED
+        return selection_fact(jobs, run)
+    present, deleted = known.present.get(condition.name), known.deleted.get(condition.name)
+    if present and not present.is_deleting and is_of_run(present.run, run, is_selected=False):
+        return present
+    if has_passed and known.lingering:
+        return LINGERING
+    if deleted and not _unmet_object(condition, reference_of(condition, ""), deleted, "", run):
+        return deleted
+    if has_passed:
+        return PASSED
+    return present
 
 
-def _is_of_other_run(fact: Fact, run: str) -> bool:
-    return bool(run and fact.run and fact.run != run)
+def _selected_job(name: str, known: KnownJobs) -> Fact | None:
+    present, deleted = known.present.get(name), known.deleted.get(name)
+    if present and not present.is_deleting:
+        return present
+    if name in known.lingering or deleted is LINGERING:
+        return LINGERING
+    if deleted and "Complete" in deleted.states:
+        return deleted
+    return present
 
 
 def unmet_conditions(
@@ -107,6 +143,8 @@ def unmet_conditions(
     for condition in conditions:
         target = reference_of(condition, namespace)
         fact = facts.get(target)
+        if fact is PASSED:
+            continue
         if fact and fact.jobs is not None:
             unmet.append(_unmet_selector(condition, target, fact.jobs, namespace, run))
         else:
@@ -120,7 +158,7 @@ def _unmet_object(condition: Condition, target: ObjectRef, fact: Fact | None, ho
         outlook = "absent"
     elif fact.is_deleting:
         fact = Fact("Terminating")
-    elif _is_of_other_run(fact, run):
+    elif not is_of_run(fact.run, run, is_selected=False):
         fact, outlook = Fact(f"not of run {run}", detail=f"but of run {fact.run}"), "absent"
     elif isinstance(condition, JobEnd) and fact.spent:
         return None

@@ -51,7 +51,8 @@ class RunFacts:
         specs = [job.spec for job in self._cluster.jobs if job.spec.pod.namespace == selector.namespace]
         selected = [selector._replace(name=spec.name) for spec in specs if selects(selector.name, spec.labels)]
         jobs = await self.of(selected, "")
-        return selection_fact({ref.name: job for ref, job in jobs.items() if is_of_run(job, run)}, run)
+        counted = {ref.name: job for ref, job in jobs.items() if is_of_run(job.run, run, is_selected=True)}
+        return selection_fact(counted, run)
 
     async def _fact(self, reference: ObjectRef, remedy: str) -> Fact | None:
         """Return the state of an object that a condition names, None if it does not exist."""

@@ -24,7 +24,7 @@ from konductor_core.controller.pods.waiting.wait_for.records import Memory, Wait
 from konductor_core.controller.pods.waiting.wait_for.reports import OnEnd, WaitReports
 from konductor_core.controller.pods.waiting.wait_for.restored_records import RestoredRecords
 from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.wait_for import is_remembered, job_decides, unmet_conditions
+from konductor_core.gates.wait_for import is_remembered, unmet_conditions
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models.wait_conditions import is_in_redis
 from konductor_core.pods.annotations import Annotation
@@ -193,10 +193,8 @@ class PodConditions:
         facts = await self._jobs.read(conditions, Waiter(namespace, run, pod.created_ms, passed), fresh=fresh)
         verdict = _Verdict([], [])
         for condition in conditions:
-            fact = facts.get(reference_of(condition, namespace))
-            if condition in passed and not job_decides(fact, run):
-                continue
-            unmet = unmet_conditions([condition], namespace, run, facts)
+            fact, target = facts.get(condition), reference_of(condition, namespace)
+            unmet = unmet_conditions([condition], namespace, run, {target: fact} if fact else {})
             if unmet and fact and fact.is_unverified:
                 self._judge_again(pod.key, RETRY)
             if unmet and not unmet[0].word and condition in memory.passed_by_others:

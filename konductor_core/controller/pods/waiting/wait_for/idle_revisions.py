@@ -120,10 +120,10 @@ class IdleRevisions:
         """Return the conditions that are met by a Job of the waiter's run that has ended."""
         facts, met = await self._jobs.read(conditions, waiter, fresh=fresh), []
         for condition in conditions:
-            job = facts.get(reference_of(condition, waiter.namespace))
+            job, target = facts.get(condition), reference_of(condition, waiter.namespace)
             if job is None or not job.ended_ms or job.run != waiter.run:
                 continue
-            if not unmet_conditions([condition], waiter.namespace, waiter.run, facts):
+            if not unmet_conditions([condition], waiter.namespace, waiter.run, {target: job}):
                 met.append(condition)
         return met
 

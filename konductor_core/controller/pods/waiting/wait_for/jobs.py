@@ -17,8 +17,8 @@ from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.watches.view import GateSubject, View
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.gates.facts import Fact
-from konductor_core.gates.selections import NAMED, is_of_run, selection_fact
-from konductor_core.gates.wait_for import is_remembered, job_decides, unmet_conditions
+from konductor_core.gates.selections import NAMED, is_of_run
+from konductor_core.gates.wait_for import LINGERING, KnownJobs, deciding_fact, is_remembered
 from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models import Condition
 from konductor_core.pods.annotations import SCHEDULING_GATE
@@ -34,9 +34,6 @@ SWEEP_INTERVAL: Final = 10.0
 """Seconds between two checks of the deleted Jobs: far fewer than the ledger keeps their pods for."""
 KEPT: Final = 60.0
 """Seconds for which a deleted Job is kept although no pod waits for it. A revision without pods may."""
-
-
-_LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
 
 
 class Waiter(NamedTuple):
@@ -78,39 +75,30 @@ class AwaitedJobs:
         jobs = [*self._present.get(namespace, {}).values(), *self._deleted_in(namespace)]
         return {job.fact.run for job in jobs if job.fact.ended_ms and job.fact.run}
 
-    async def read(self, conditions: Sequence[Condition], waiter: Waiter, *, fresh: bool) -> dict[ObjectRef, Fact]:
-        """Return what `FactReader.read` does, with a deleted Job where that counts and no other decides."""
-        facts: dict[ObjectRef, Fact] = {}
-        for target in dict.fromkeys(reference_of(condition, waiter.namespace) for condition in conditions):
-            if is_selector(target.name) and self._facts.may_read(target, waiter.namespace):
-                facts[target] = await self._select(target, waiter, fresh=fresh)
-            else:
-                facts |= await self._facts.read([target], waiter.namespace, fresh=fresh, may_lack_redis=True)
-        for condition in filter(is_remembered, conditions):
+    async def read(self, conditions: Sequence[Condition], waiter: Waiter, *, fresh: bool) -> dict[Condition, Fact]:
+        """Return the fact that decides each condition, unless its object is missing."""
+        facts = {}
+        for condition in conditions:
             target = reference_of(condition, waiter.namespace)
-            if is_selector(target.name) or job_decides(facts.get(target), waiter.run):
-                continue
-            ended = await self._ended_during_wait(target, waiter)
-            if condition in waiter.passed and await self._lingering(target, waiter):
-                facts[target] = _LINGERING
-            elif ended and not unmet_conditions(
-                [condition], waiter.namespace, waiter.run, {target: ended[target.name]}
-            ):
-                facts[target] = ended[target.name]
+            if is_remembered(condition) and self._facts.may_read(target, waiter.namespace):
+                known = await self._known(target, waiter, fresh=fresh)
+                fact = deciding_fact(condition, known, waiter.run, has_passed=condition in waiter.passed)
+            else:
+                read = await self._facts.read([target], waiter.namespace, fresh=fresh, may_lack_redis=True)
+                fact = read.get(target)
+            if fact:
+                facts[condition] = fact
         return facts
 
-    async def _select(self, selector: ObjectRef, waiter: Waiter, *, fresh: bool) -> Fact:
-        if fresh or not self._facts.is_watched(selector):
-            present = await self._list(selector, waiter)
+    async def _known(self, target: ObjectRef, waiter: Waiter, *, fresh: bool) -> KnownJobs:
+        if not is_selector(target.name):
+            read = await self._facts.read([target], waiter.namespace, fresh=fresh, may_lack_redis=True)
+            present = {ref.name: job for ref, job in read.items()}
+        elif fresh or not self._facts.is_watched(target):
+            present = await self._list(target, waiter)
         else:
-            present = await self._watched(selector, waiter)
-        ended = await self._ended_during_wait(selector, waiter)
-        # A deleted Job that has failed holds nothing up for good, but one whose success is not known yet does.
-        jobs = {name: job for name, job in ended.items() if "Complete" in job.states or job is _LINGERING}
-        lingering = dict.fromkeys(await self._lingering(selector, waiter), _LINGERING)
-        deleting = {name: job for name, job in present.items() if job.is_deleting}
-        living = {name: job for name, job in present.items() if not job.is_deleting}
-        return selection_fact(deleting | jobs | lingering | living, waiter.run)
+            present = await self._watched(target, waiter)
+        return KnownJobs(present, await self._ended_during_wait(target, waiter), await self._lingering(target, waiter))
 
     async def _list(self, selector: ObjectRef, waiter: Waiter) -> dict[str, Fact]:
         def if_counted(body: Json) -> tuple[GateSubject, Json] | None:
@@ -143,7 +131,7 @@ class AwaitedJobs:
             if job.fact.ended_ms < waiter.created_ms or not _names(target, job, waiter):
                 continue
             is_known = not self._facts.lacks_pod_ends(job.uid)
-            ended[job.key.name] = await self._facts.of_deleted_job(job) if is_known else _LINGERING
+            ended[job.key.name] = await self._facts.of_deleted_job(job) if is_known else LINGERING
         return ended
 
     async def _lingering(self, target: ObjectRef, waiter: Waiter) -> set[str]:
@@ -205,7 +193,7 @@ def _names(target: ObjectRef, job: GateSubject, waiter: Waiter) -> bool:
     """Tell if a name or a selector stands for a Job of its namespace, for this waiter."""
     if not _matches(target, job):
         return False
-    return is_of_run(job.fact, waiter.run) if is_selector(target.name) else job_decides(job.fact, waiter.run)
+    return is_of_run(job.fact.run, waiter.run, is_selected=is_selector(target.name))
 
 
 def _now() -> float:
