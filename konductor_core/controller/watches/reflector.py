@@ -30,7 +30,10 @@ SHORTEST_PAUSE: Final = 0.1
 LONGEST_PAUSE: Final = 10.0
 """Seconds between two watches. They grow while watches fail."""
 NAMESPACES: Final = 10
-"""Namespaces in which a kind is watched one by one. With more, one watch of the whole cluster costs less."""
+"""Namespaces in which a kind is watched one by one. With more, one watch of the whole cluster costs less.
+
+That watch stays until half as many are left, because each change between the two ways lists all objects again.
+"""
 
 
 class Reflector:
@@ -140,12 +143,14 @@ class NamespaceReflectors:
         self._labels = labels
         self._keep = keep
         self._wanted: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
+        """The namespaces of each kind. The empty name stands for the whole cluster."""
         self._tasks: asyncio.TaskGroup | None = None
         self._running: dict[Scope, tuple[Reflector, asyncio.Task[None]]] = {}
 
     def want(self, kind: str, namespaces: Collection[str]) -> None:
-        """Watch a kind in these namespaces, and in no others."""
-        self._wanted[kind] = frozenset(namespaces)
+        """Watch a kind in these namespaces, and in no others unless they are many."""
+        most = NAMESPACES // 2 if "" in self._wanted[kind] else NAMESPACES
+        self._wanted[kind] = frozenset(namespaces if len(namespaces) <= most else [""])
         if self._tasks is not None:
             self._start_and_stop(self._tasks)
 
@@ -187,8 +192,4 @@ class NamespaceReflectors:
 
     def _scopes(self) -> set[Scope]:
         """Return what must be watched now."""
-        return {
-            self._scope(kind, namespace)
-            for kind, namespaces in self._wanted.items()
-            for namespace in (namespaces if len(namespaces) <= NAMESPACES else ("",))
-        }
+        return {self._scope(kind, namespace) for kind, namespaces in self._wanted.items() for namespace in namespaces}

@@ -126,6 +126,10 @@ async def test_of_many_namespaces_the_whole_cluster_is_watched_at_once() -> None
     assert scopes._scopes() == {Scope("Job", "a"), Scope("Job", "b")}
     scopes.want("Job", [str(number) for number in range(NAMESPACES + 1)])
     assert scopes._scopes() == {Scope("Job")}
+    scopes.want("Job", [str(number) for number in range(NAMESPACES)])
+    assert scopes._scopes() == {Scope("Job")}
+    scopes.want("Job", ["a"])
+    assert scopes._scopes() == {Scope("Job", "a")}
     scopes.want("Job", [])
     assert scopes._scopes() == set()
 
