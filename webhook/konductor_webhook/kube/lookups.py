@@ -8,18 +8,15 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.kube_objects import KubeJob, KubePod
+from konductor_core.work.repeats import time_and_work
 from konductor_core.work.schedules import (
     FIRST_CREATED,
     SCHEDULED,
     cron_job_of,
     first_created,
-    is_by_hand,
-    scheduled_time,
-    work_of,
 )
 from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
 from konductor_webhook.kube.cluster import ApiError
-from konductor_webhook.kube.repeats import repeated_work, scheduled_work
 from konductor_webhook.validation.objects import referred, refuse_cycle
 
 if TYPE_CHECKING:
@@ -85,14 +82,9 @@ class Jobs:
         """Return what pods need of a Job. Its CronJob has the time zone and the schedule."""
         metadata, namespace = job.metadata, job.namespace
         cron_job = await self._cluster.cron_job(namespace, name) if (name := cron_job_of(metadata)) else None
-        zoned_by = cron_job if is_by_hand(metadata) else None  # a scheduled Job keeps the zone of its creation
-        scheduled, work = scheduled_time(metadata, zoned_by), work_of(metadata, zoned_by)
-        if cron_job and not isinstance(scheduled, str) and SCHEDULED in job.annotations:
-            work = scheduled_work(cron_job, scheduled)
-        if cron_job and not isinstance(scheduled, str) and SCHEDULED not in job.annotations:
-            annotations = {**pod.annotations, **job.template.annotations}  # a second review finds no variables
-            others = await self._cluster.jobs(namespace)
-            work = repeated_work({**pod.metadata, "annotations": annotations}, scheduled, cron_job, others)
+        others = await self._cluster.jobs(namespace) if cron_job and SCHEDULED not in job.annotations else []
+        annotations = {**pod.annotations, **job.template.annotations}  # a second review finds no variables
+        scheduled, work = time_and_work(metadata, {**pod.metadata, "annotations": annotations}, cron_job, others)
         first, is_rerun = first_created(metadata), FIRST_CREATED in job.annotations
         return PodJob(
             job.spec.get("completions") or int(job.size == 1),

@@ -10,14 +10,37 @@ from konductor_core.errors import InvalidInput
 from konductor_core.pods.variables import Variables
 from konductor_core.values.cron import Schedule
 from konductor_core.values.shapes import mapping
-from konductor_core.work.schedules import SCHEDULED, cron_job_of, first_created, in_zone, job_name, scheduled_time
+from konductor_core.work.schedules import (
+    SCHEDULED,
+    cron_job_of,
+    first_created,
+    in_zone,
+    is_by_hand,
+    job_name,
+    scheduled_time,
+    work_of,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from konductor_core.values.shapes import Json
 
-__all__ = ["repeated_work", "scheduled_work"]
+__all__ = ["repeated_work", "time_and_work"]
+
+
+def time_and_work(job: Json, pod: Json, cron_job: Json | None, jobs: Iterable[Json]) -> tuple[datetime | str, str]:
+    """Return the scheduled time of a Job, or why it has none, and the name that all its attempts share.
+
+    `job`, `pod` and `jobs` are metadata. The other `jobs` matter only if the Job lacks the annotation `SCHEDULED`.
+    """
+    zoned_by = cron_job if is_by_hand(job) else None  # a scheduled Job keeps the zone of its creation
+    scheduled = scheduled_time(job, zoned_by)
+    if cron_job is None or isinstance(scheduled, str):
+        return scheduled, work_of(job, zoned_by)
+    if SCHEDULED in mapping(job, "annotations"):
+        return scheduled, scheduled_work(cron_job, scheduled)
+    return scheduled, repeated_work(pod, scheduled, cron_job, jobs)
 
 
 def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[Json]) -> str:
