@@ -111,7 +111,8 @@ class Cluster:
         """True once a namespace was found to have none."""
         self.remedy = ""
         """The remedy if that Redis, or else the default one, cannot be reached."""
-        self._options = options
+        self.shown_kubectl = f"kubectl{options}"
+        """The beginning of a command for this cluster, in a message."""
         self._is_named = is_named
         self._env = env
         self._timeout = timeout_ms / 1000
@@ -132,9 +133,9 @@ class Cluster:
             self.has_redis = True
             if (hosts := found.redis.hosts) and (inside := self._namespace_of(*hosts[0])):
                 found = found._replace(route=self, url_from=f"{found.url_from}, through kubectl port-forward")
-                self.remedy = f"is it running? see kubectl{self._options} -n {inside} get pods"
+                self.remedy = f"is it running? see {self.shown_kubectl} -n {inside} get pods"
         except KubectlError as error:
-            raise self._failure(str(error), f"kubectl{self._options} -n {namespace} get {shown} -o yaml") from None
+            raise self._failure(str(error), f"{self.shown_kubectl} -n {namespace} get {shown} -o yaml") from None
         return Located(found, f"context {self.context}, namespace {namespace}")
 
     def namespaces(self) -> list[str] | None:
@@ -251,7 +252,7 @@ class Cluster:
         """Return the settings as they are. Raises `Unavailable` if the user has named the context."""
         namespace, self.lacks_secret = settings.namespace, True
         missing = f"context {self.context} has no Secret {CONNECTION_SECRET} in namespace {namespace}"
-        remedy = f"run kubectl{self._options} label namespace {namespace} {ENABLED_LABEL}=true"
+        remedy = f"run {self.shown_kubectl} label namespace {namespace} {ENABLED_LABEL}=true"
         if self._is_named or self.has_redis:  # another Redis would show other objects of the same names
             raise Unavailable(missing, hint=f"choose another namespace with -n, or {remedy}")
         self.remedy = f"{missing}: choose another with -n, or {remedy}"

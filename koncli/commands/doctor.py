@@ -71,10 +71,10 @@ def doctor(app: App) -> None:
             found = {"install": installation(deployments), "namespace": namespace(app.settings.namespace), **found}
         if not reached and (report := app.cluster.refusal()):  # such a controller makes no Secret
             found["owner"] = refused(report)
-    if not reached and app.cluster and (claims := app.cluster.unbound_claims()):
-        from koncli.doctor.installation import unbound
+    if not reached and app.cluster:
+        from koncli.doctor.installation import why_redis_is_down
 
-        found = {"volume": unbound(claims[0]), **found}
+        found = {**why_redis_is_down(app.cluster), **found}
     verdict, summary = _conclusion(found)
     checks = found | {"scripts": found["functions"]}  # its former name, for programs that look for it
     app.out.show(

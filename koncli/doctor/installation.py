@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from koncli.doctor.findings import Finding, bad, doubtful, good
 from koncli.doctor.probe import RefusedError
+from koncli.doctor.redis_pods import QUERY, stuck_redis
 from konductor_core.pods.annotations import CONNECTION_SECRET, ENABLED_LABEL
 from konductor_core.storage import keys
 from konductor_core.values.installation import GUIDE, ID_NAMESPACE, Mark
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
     from koncli.cluster.connection import Claim, Cluster, Deployment
     from koncli.doctor.probe import Probe
 
-__all__ = ["installation", "namespace", "owner", "refused", "unbound"]
+__all__ = ["installation", "namespace", "owner", "refused", "why_redis_is_down"]
 
 
 def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
@@ -65,7 +66,18 @@ def namespace(name: str) -> Finding:
     )
 
 
-def unbound(claim: Claim) -> Finding:
+def why_redis_is_down(cluster: Cluster) -> dict[str, Finding]:
+    """Return what keeps the chart's Redis from starting, by the name of the check, as far as the user may see it."""
+    found = {}
+    if claims := cluster.unbound_claims():
+        found["volume"] = _unbound(claims[0])
+    bodies = cluster.get("default", *QUERY, "--all-namespaces").get("items", ())
+    if finding := stuck_redis(bodies, cluster.shown_kubectl):
+        found["pod"] = finding
+    return found
+
+
+def _unbound(claim: Claim) -> Finding:
     """Say why Redis stays Pending."""
     text = f"Redis cannot start: its claim {claim.name} in namespace {claim.namespace} has no volume"
     if claim.storage_class:

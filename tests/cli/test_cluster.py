@@ -14,6 +14,7 @@ import pytest
 
 from koncli.cluster.kubectl import _communicate
 from konductor_core.storage import acl
+from tests.cli import redis_pods
 from tests.cli.conftest import cli_on
 from tests.cli.kubectl import Kubectl
 from tests.support.certificates import Authority
@@ -395,6 +396,14 @@ def test_doctor_names_a_claim_of_redis_that_has_no_volume(cli, kubectl, phase, s
     first = cli("doctor", "--context=dev", "-o", "json").json["checks"][0]
     assert (first["name"], first["verdict"]) == ("volume" if remedy else "connection", "fail")
     assert remedy in first["remedy"]
+
+
+def test_doctor_says_to_delete_a_pod_of_redis_that_has_kept_a_wrong_image(cli, kubectl):
+    kubectl.context("dev", "fresh")
+    kubectl.write("statefulsets,pods", {"set": redis_pods.stateful_set(), "pod": redis_pods.pod("old", "ErrImagePull")})
+    first = cli("doctor", "--context=dev", "-o", "json").json["checks"][0]
+    assert "cannot pull the image misspelt:1; the pod has outdated settings" in first["message"]
+    assert first["remedy"] == "run kubectl --context dev -n system delete pod konductor-redis-0"
 
 
 @pytest.mark.parametrize("mark, own", [("green", "blue"), ("blue", "blue"), ("blue", ""), ("blue taking-over", "")])
