@@ -1,4 +1,4 @@
-"""Copy the files that the task pages show to examples/, so that a page is the only source of its manifests."""
+"""Copy the files that README and task pages show to examples/, so that a page is the only source of its manifests."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _INDEX: Final = """\
 # Examples
 
 [`etl-pipeline`](etl-pipeline) has ten Jobs in three stages, with their programs. `make demo` runs it
-on your machine.
+on your machine. `quickstart` has the [example of the README](../README.md#example).
 
 Each other folder of `examples/` has the files of one task page. To follow a page without copying
 its files, run the page's commands in that folder.
@@ -50,14 +50,21 @@ are for Helm.
 
 def example_files(pages: Mapping[str, str]) -> dict[str, str]:
     """Return path -> text of the examples and their index, given path -> text of the manual's pages."""
-    files, rows = {}, []
+    files: dict[str, str] = {}
+    rows = []
     for path, page in pages.items():
+        if path == "README.md":
+            files |= _files_of(path, page, "quickstart")
         if not path.startswith("docs/tasks/"):
             continue
         name = PurePosixPath(path).stem
         folder = _FOLDERS.get(name, name)
         title = re.findall(r"^# (.*)", page, re.MULTILINE)[0]
         rows.append(f"| `{folder}` | [{title}](../{path}) |\n")
-        for file, text in _FILE.findall(page):
-            files[f"examples/{folder}/{file}"] = f"# Made by `make generate` from {path}.\n{text}"
+        files |= _files_of(path, page, folder)
     return {**files, "examples/README.md": _INDEX + "".join(sorted(rows))}
+
+
+def _files_of(path: str, page: str, folder: str) -> dict[str, str]:
+    head = f"# Made by `make generate` from {path}.\n"
+    return {f"examples/{folder}/{file}": head + text for file, text in _FILE.findall(page)}
