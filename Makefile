@@ -48,6 +48,10 @@ BUILD_ARGS ?=
 CONTEXT ?=
 PUSH_ARGS ?=
 export HELM_ARGS ?=
+# What `make deploy` tells `make images` to build for.
+NODE_PLATFORM :=
+# A recipe that names MAKE itself would run even under `make --dry-run`.
+SUBMAKE = $(MAKE)
 # The value of a variable if it is on the command line. One that happens to be in the environment must not choose a cluster.
 typed = $(if $(filter command line,$(origin $1)),$($1))
 SOURCE = $(shell sed -n 's/^Repository = "\(.*\)"/\1/p' pyproject.toml)
@@ -198,20 +202,21 @@ dist: $(VENV)/.made ## build the wheel and the source distribution in dist/
 chart: $(VENV)/.made ## pack the chart in dist/; PINNED='NAME:TAG@sha256:... ...' gives its images their digests
 	@$(BIN)/python -m tools.dist chart $(PINNED)
 
+# BuildKit's provenance has the time of the build, so unchanged images would get new IDs, and `make deploy` would restart
+# Konductor. The variable means --provenance=false, which other builders reject.
+images: export BUILDX_NO_DEFAULT_ATTESTATIONS = 1
 images: dist ## build the images with docker; DOCKER=podman and IMAGES=registry.example/konductor choose others
 	@for image in koncli konductor-slim konductor; do \
-	  SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(DOCKER) build $(BUILD_ARGS) \
+	  SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(DOCKER) build $(NODE_PLATFORM:%=--platform=%) $(BUILD_ARGS) \
 	    --file deploy/images/Dockerfile --target $$image --tag $(IMAGES)/$$image:$(VERSION) \
 	    --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) --build-arg SOURCE=$(SOURCE) . \
 	  || exit 1; \
 	done
 
-deploy: $(VENV)/.all tools ## build the images, push them to IMAGES=REGISTRY, and install the chart in kubectl's context
-	@registry='$(if $(filter file,$(origin IMAGES)),,$(IMAGES))'; \
-	context=$$($(BIN)/python -m tools.install check --registry="$$registry" --context='$(CONTEXT)') && \
-	$(MAKE) --no-print-directory images && \
-	$(BIN)/python -m tools.install install --registry="$$registry" --context="$$context" \
-	  --docker='$(DOCKER)' --push-args='$(PUSH_ARGS)' --helm-args="$$HELM_ARGS"
+deploy: $(VENV)/.local ## build the images, push them to IMAGES=REGISTRY, and install the chart in kubectl's context
+	@$(BIN)/python -m tools.binaries helm kubectl >/dev/null
+	@$(BIN)/python -m tools.install --registry='$(if $(filter file,$(origin IMAGES)),,$(IMAGES))' --context='$(CONTEXT)' \
+	  --make='$(SUBMAKE)' --docker='$(DOCKER)' --push-args='$(PUSH_ARGS)' --helm-args="$$HELM_ARGS" -- $(BUILD_ARGS)
 
 lock: $(VENV)/.made ## lock the newest versions of what images contain and packages are built with
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check uv

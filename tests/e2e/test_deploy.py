@@ -50,9 +50,10 @@ def deploy(*variables):
 
 
 def check_as_the_manual_does(folder):
-    (block,) = (block for block in blocks("docs/install.md") if "both-here" in block.text)
+    prepare, run = (block for block in blocks("docs/install.md") if "konductor-try" in block.text)
+    (folder / "examples").symlink_to(ROOT / "examples")
     with Shell(folder, os.environ, {}, patience=300) as shell:
-        for command in block.commands():
+        for command in (*prepare.commands(), *run.commands()):
             shell.check(command.text, command.expected, f"docs/install.md:{command.line}")
 
 

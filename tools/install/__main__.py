@@ -1,19 +1,27 @@
-"""The steps of `make deploy` around the build: check the cluster; then push the images and install the chart."""
+"""The steps of `make deploy`: check the cluster, build and push the images, and install the chart."""
 
 from __future__ import annotations
 
 import argparse
 import hashlib
+import json
+import os
 import shlex
+import shutil
 import subprocess
 import sys
-from typing import Final
+from typing import TYPE_CHECKING
 
+from koncli.doctor.redis_pods import QUERY, stuck_redis
 from tools.binaries import MissingProgramError, find
 from tools.deploy import CHART, NAMESPACE
+from tools.install import IMAGES
+from tools.install.failures import causes
+from tools.install.platforms import choose_platform
 from tools.stamps import VERSION
 
-IMAGES: Final = ("konductor", "konductor-slim", "koncli")
+if TYPE_CHECKING:
+    from konductor_core.values.shapes import Json
 
 
 def _output(*command: str) -> str:
@@ -22,6 +30,20 @@ def _output(*command: str) -> str:
 
 def _run(*command: str) -> None:
     subprocess.run(command, check=True)  # noqa: S603 - as above
+
+
+def _warn(text: str) -> None:
+    if text:
+        print(f"warning: {text}", file=sys.stderr)
+
+
+def _list(context: str, *query: str) -> list[Json]:
+    """Return what `kubectl get` lists, or nothing after kubectl has printed why it cannot."""
+    place = (f"--context={context}", "-n", NAMESPACE, "--request-timeout=10s")
+    try:
+        return list(json.loads(_output(find("kubectl"), *place, "get", *query, "-o", "json"))["items"])
+    except subprocess.CalledProcessError:
+        return []
 
 
 def check(context: str) -> str:
@@ -42,6 +64,25 @@ def check(context: str) -> str:
     return context
 
 
+def node_platforms(context: str) -> list[str]:
+    """Return the platform of each node, as its kubelet reports it."""
+    infos = [node["status"]["nodeInfo"] for node in _list(context, "nodes")]
+    return [f"{info['operatingSystem']}/{info['architecture']}" for info in infos]
+
+
+def build(make: list[str], platform: str) -> None:
+    """Run `make images`, which inherits the variables of `make deploy`."""
+    if platform:
+        print(f"The images are built for {platform}", file=sys.stderr)
+    try:
+        _run(*make, "--no-print-directory", "images", f"NODE_PLATFORM={platform}")
+    except subprocess.CalledProcessError:
+        raise SystemExit(
+            'the images were not built, and the cluster is unchanged. If the error above is "exec format error", '
+            "this machine needs an emulator: see docs/install.md#processor-architectures"
+        ) from None
+
+
 def push(registry: str, docker: list[str], options: list[str]) -> str:
     """Push the images, and return a tag of them that changes with their content: nodes keep a tag that they have."""
     names = [f"{registry}/{each}:{VERSION}" for each in IMAGES]
@@ -59,34 +100,47 @@ def install(context: str, registry: str, tag: str, options: list[str]) -> None:
     place = (f"--kube-context={context}", f"--namespace={NAMESPACE}", "--create-namespace")
     images = (f"--set-string=image.registry={registry}", f"--set-string=image.tag={tag}")
     waits = ("--reset-then-reuse-values", "--wait", "--timeout=5m")
+    kubectl = shlex.join(["kubectl", f"--context={context}"])
+    # Said only after the failure, this would leave Redis down for Helm's five minutes.
+    if finding := stuck_redis(_list(context, *QUERY), kubectl):
+        _warn(f"{finding.message}: {finding.remedy}")
     try:
         _run(find("helm"), "upgrade", "--install", "konductor", str(CHART), *place, *images, *waits, *options)
     except subprocess.CalledProcessError:
-        raise SystemExit(
-            f"Konductor is not ready: kubectl --context={context} -n {NAMESPACE} describe pods says why. "
-            f"If the nodes may not pull from {registry}, "
-            "set image.pullSecrets and webhook.sidecar.pullSecrets in HELM_ARGS"
-        ) from None
+        lines = ["Helm has failed with the error above", *causes(_list(context, *QUERY), kubectl)]
+        raise SystemExit("\n- ".join(lines)) from None
+
+
+def deploy(given: argparse.Namespace) -> None:
+    """Run all steps in one context: the current one may change during the build."""
+    context = check(given.context)
+    choice = choose_platform(node_platforms(context), given.build_args, os.environ)
+    _warn(choice.warning)
+    build(given.make, choice.platform)
+    tag = push(given.registry, given.docker, given.push_args)
+    try:
+        install(context, given.registry, tag, given.helm_args)
+    finally:
+        _warn(choice.warning)  # the output of the build has pushed the first warning off the screen
 
 
 def main() -> None:
-    """Run one step. `check` prints the context, which `install` takes: the current one may change during the build."""
+    """Exit with the reason if a step fails."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("step", choices=("check", "install"))
+    parser.add_argument("build_args", nargs="*", help="what `make images` adds to each build, after --")
     parser.add_argument("--context", default="")
     parser.add_argument("--registry", default="")
-    for name, default in {"--docker": "docker", "--push-args": "", "--helm-args": ""}.items():
+    for name, default in {"--make": "make", "--docker": "docker", "--push-args": "", "--helm-args": ""}.items():
         parser.add_argument(name, default=default, type=shlex.split)
     given = parser.parse_args()
     if not given.registry:
         raise SystemExit(
             "name a registry that the cluster's nodes reach: make deploy IMAGES=registry.example/konductor"
         )
+    if not (given.docker and shutil.which(given.docker[0])):
+        raise SystemExit(f"DOCKER={shlex.join(given.docker)} is not installed: install Docker, or add DOCKER=podman")
     try:
-        if given.step == "check":
-            print(check(given.context))
-        else:
-            install(given.context, given.registry, push(given.registry, given.docker, given.push_args), given.helm_args)
+        deploy(given)
     except (MissingProgramError, subprocess.CalledProcessError, FileNotFoundError) as error:
         raise SystemExit(str(error)) from None
 
