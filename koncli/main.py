@@ -66,6 +66,8 @@ def _ended(how: str, code: int) -> int:
 
 def main() -> int:
     """Run `koncli` with the program's arguments; returns its exit code, never raises."""
+    if sys.platform == "win32":
+        return _ended("error: koncli needs Linux or macOS; on Windows, run it in WSL", 1)
     arguments = sys.argv[1:]
     # Garbage collection while hundreds of modules load, and again at the end, took a fifth of the run time.
     gc.set_threshold(100_000)
