@@ -128,7 +128,12 @@ class Program:
 
     def kill(self) -> int:
         """Kill the program and everything it started; return how many processes are left."""
-        return kill_all(self.below, self.collect) if self.pid else 0
+        if not self.pid:
+            return 0
+        # Only Linux hands the program's orphans to this process. Elsewhere, their process group still reaches them.
+        if self.new_session and not LINUX:
+            send(-self.pid, signal.SIGKILL)
+        return kill_all(self.below, self.collect)
 
 
 def nonblocking_pipe() -> tuple[int, int]:

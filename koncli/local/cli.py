@@ -153,7 +153,10 @@ def _run(app: App, documents: Documents, options: Options, view: str) -> int:
     import asyncio
 
     from koncli.local.display.view import document
+    from koncli.local.open_files import raise_file_limit
     from koncli.local.runner import Runner
+
+    raise_file_limit()
 
     async def perform() -> int:
         runner = Runner(documents, options, _view(app, view))

@@ -69,7 +69,7 @@ Report = dict[str, object]
 
 def main(control_fd: str, status_fd: str) -> None:
     """Run one container; never returns. This process's own exit code means nothing: read the status."""
-    control, status = int(control_fd), int(status_fd)
+    control, status = _renumber(int(control_fd)), _renumber(int(status_fd))
     try:
         spec = marshal.loads(_read(control, int(_read(control, 8), 16)))
         mode = spec["mode"]
@@ -88,6 +88,13 @@ def main(control_fd: str, status_fd: str) -> None:
     with suppress(OSError):  # the runner has ended
         os.write(status, marshal.dumps(report))
     os._exit(0)
+
+
+def _renumber(fd: int) -> int:
+    """Move a descriptor to the lowest free number. Those of a large run are above the 1023 that `select` takes."""
+    low = os.dup(fd)
+    os.close(fd)
+    return low
 
 
 def _read(fd: int, size: int) -> bytes:

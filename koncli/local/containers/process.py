@@ -90,6 +90,7 @@ class Process:
     _process: asyncio.subprocess.Process
     _control: int | None
     _status: int
+    _output: int
     _exit: asyncio.Task[Exit] = field(init=False)
     _terminated: bool = field(init=False, default=False)
 
@@ -101,6 +102,8 @@ class Process:
         """
         control_read, control_write = os.pipe()
         status_read, status_write = os.pipe()
+        # With a pipe of asyncio's own, the wait for the process would last until every escaped descendant has ended.
+        output_read, output_write = os.pipe()
         arguments = (str(_ROOT), str(control_read), str(status_write), launch.label)
         try:
             process = await asyncio.create_subprocess_exec(
@@ -108,7 +111,7 @@ class Process:
                 *("-E", "-s", "-S", "-c", _START),
                 *arguments,
                 stdin=asyncio.subprocess.DEVNULL,
-                stdout=asyncio.subprocess.PIPE,
+                stdout=output_write,
                 stderr=asyncio.subprocess.STDOUT,
                 pass_fds=(control_read, status_write),
                 env={},
@@ -117,13 +120,15 @@ class Process:
         except BaseException:
             os.close(control_write)
             os.close(status_read)
+            os.close(output_read)
             raise
         finally:
             os.close(control_read)
             os.close(status_write)
+            os.close(output_write)
         with contextlib.suppress(BrokenPipeError):  # it has ended already: its status says why
             _write_all(control_write, launch.encode())
-        self = cls(process, control_write, status_read)
+        self = cls(process, control_write, status_read, output_read)
         self._exit = asyncio.create_task(self._finish(on_lines))
         return self
 
@@ -173,11 +178,15 @@ class Process:
             self._control = None
 
     async def _finish(self, on_lines: Callable[[list[str]], None]) -> Exit:
-        assert self._process.stdout is not None  # noqa: S101 - for the type checker: we asked for a pipe
-        reading = asyncio.create_task(_read_lines(self._process.stdout, on_lines))
-        await self._process.wait()
-        await asyncio.wait([reading], timeout=_OUTPUT_TIMEOUT_S)
-        reading.cancel()
+        output = asyncio.StreamReader()
+        pipe, _ = await asyncio.get_running_loop().connect_read_pipe(
+            lambda: asyncio.StreamReaderProtocol(output), os.fdopen(self._output, "rb", buffering=0)
+        )
+        reading = asyncio.create_task(_read_lines(output, on_lines))
+        with contextlib.closing(pipe):
+            await self._process.wait()
+            await asyncio.wait([reading], timeout=_OUTPUT_TIMEOUT_S)
+        await asyncio.wait([reading])  # the closed pipe ends the stream, after what has been read from it
         self._close_control()
         report = _read_report(self._status)
         os.close(self._status)
