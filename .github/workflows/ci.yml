@@ -29,3 +29,17 @@ jobs:
       - run: bash .ci/run "$PART"
         env:
           PART: ${{ matrix.part }}
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v7.0.0
+        with:
+          python-version: "3.13"
+      - run: make demo
+      - run: make test
+      - run: .venv/bin/python -m pytest tests/local/containers/test_outside_linux.py

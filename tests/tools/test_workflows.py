@@ -47,7 +47,7 @@ def test_actionlint_finds_no_mistake() -> None:
 def test_every_action_has_a_version_and_every_job_its_rights(name: str) -> None:
     uses = re.findall(r"uses: (\S+)", WORKFLOWS[name].read_text(encoding="utf-8"))
     assert [each for each in uses if not re.search(r"^\./|@(v\d+\.\d+\.\d+|release/v\d+)$", each)] == []
-    if name != "ci.yml":  # its only job has those of the workflow
+    if name != "ci.yml":  # its jobs have those of the workflow
         assert [job for job, fields in jobs(name).items() if "permissions" not in fields] == []
 
 
@@ -60,7 +60,7 @@ def test_the_parallel_jobs_of_ci_are_all_parts_of_its_script() -> None:
 
 def test_every_job_pins_its_image_and_installs_the_conda_that_it_needs() -> None:
     all_jobs = [job for name in WORKFLOWS for job in jobs(name).values() if "steps" in job]
-    assert {job["runs-on"] for job in all_jobs} == {"ubuntu-24.04"}
+    assert {job["runs-on"] for job in all_jobs} == {"ubuntu-24.04", "macos-15"}
     installing = [str(job["steps"]) for job in all_jobs if "bash .ci/" in str(job["steps"])]
     assert ["setup-micromamba" in steps.partition("bash .ci/")[0] for steps in installing] == [True, True]
 
