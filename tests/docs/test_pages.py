@@ -26,6 +26,12 @@ def test_the_demo_of_the_readme_runs_the_pipeline(pages: Runner) -> None:
     pages.shell.check("make demo", shown, "README.md")
 
 
+def test_the_first_commands_of_the_readme_give_koncli_without_the_pip_of_the_system(pages: Runner) -> None:
+    demo, test, activate, koncli = (line.partition("#")[0].strip() for line in blocks("README.md")[0].text.splitlines())
+    assert (demo, test) == ("make demo", "make test")
+    pages.shell.check(f"(PATH=/usr/bin:/bin; {activate}; {koncli})", ["Usage: koncli …", "…"], "README.md")
+
+
 def test_the_readme_shows_the_explanation_that_the_tutorial_gets_on_a_cluster() -> None:
     (shown,) = (block.text for block in blocks("README.md") if block.text.startswith("Cause"))
     (tried,) = (block for block in blocks("docs/tutorial.md") if "koncli explain" in block.text)

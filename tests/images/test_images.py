@@ -91,12 +91,11 @@ def test_an_image_gets_koncli_by_one_line_even_if_it_is_empty(engine: Engine, ur
     assert outside <= {"opt", "dev", "proc", "sys", "etc", "run"}  # what the engine itself puts into a container
 
 
-@pytest.mark.parametrize("source", ["README", "wheel"])
+@pytest.mark.parametrize("source", ["clone", "wheel"])
 def test_with_nothing_but_python_an_installation_rehearses_the_etl_example(engine: Engine, source, tmp_path) -> None:
-    """From a clone by the README's line, or from the wheel. Neither needs the wheel of the graph's layout."""
-    (line,) = re.findall(r"(?m)^pip install .*", (ROOT / "README.md").read_text(encoding="utf-8"))
+    """Neither source needs the wheel of the graph's layout."""
     subprocess.run(["git", "-C", ROOT, "checkout-index", "--all", f"--prefix={tmp_path}/"], check=True)
-    install = f"cd {tmp_path} && {line}"
+    install = f"cd {tmp_path} && pip install '.[local]'"
     if source == "wheel":
         install = f"pip install '{ROOT}/dist/koncli-{VERSION}-py3-none-any.whl[local]'"
     example = tmp_path / "examples/etl-pipeline"
