@@ -41,7 +41,7 @@ class ControlPlane:
         """Create a pod that stays without a node, and return its uid."""
         container = {"name": "main", "image": "example.com/load:1", "command": ["load"]}
         spec = {"schedulerName": "none", "restartPolicy": "Never", "containers": [container]}
-        body = await self.api.create(ObjectRef("Pod", namespace, name), {"spec": spec}, **metadata)
+        body = await self.api.create(ObjectRef("Pod", namespace, name), {"spec": spec}, is_strict=False, **metadata)
         return str(body["metadata"]["uid"])
 
     async def change_pod(self, namespace: str, name: str, **status: Any) -> None:  # noqa: ANN401 - JSON

@@ -47,6 +47,7 @@ __all__ = [
     "Rule",
     "Scope",
     "ServedKind",
+    "api_version",
     "in_cluster",
     "rules",
 ]
@@ -146,6 +147,12 @@ class Rule(NamedTuple):
 def rules(verbs: str, *kinds: str, part: str = "") -> frozenset[Rule]:
     """Return the rules for these verbs, separated by spaces, on these kinds or on their subresource `part`."""
     return frozenset(_rule(verb, kind, part) for verb in verbs.split() for kind in kinds)
+
+
+def api_version(kind: str) -> str:
+    """Return the `apiVersion` of one of the `RESOURCES`."""
+    group, _ = RESOURCES[kind]
+    return f"{group}/v1" if group else "v1"
 
 
 def _resource(kind: str) -> ApiKind:
@@ -303,15 +310,19 @@ class KubernetesClient:
         annotations: Mapping[str, str] | None = None,
         *,
         owner: Mapping[str, str] | None = None,
+        is_strict: bool = False,
     ) -> dict[str, Any]:
-        """Create an object with these top-level fields and return it. Raises `Conflict` if the name is taken."""
-        group, _ = RESOURCES[ref.kind]
+        """Create an object with these top-level fields and return it. Raises `Conflict` if the name is taken.
+
+        If the call `is_strict`, the server refuses a field that its schema lacks, instead of dropping the field.
+        """
         metadata: dict[str, Any] = {"name": ref.name, "namespace": ref.namespace}
         metadata |= {name: each for name, each in (("labels", labels), ("annotations", annotations)) if each}
         if owner:
             metadata["ownerReferences"] = [owner]
-        document = {"apiVersion": f"{group}/v1" if group else "v1", "kind": str(ref.kind), "metadata": metadata}
-        return await self._call("create", ref.kind, ref.namespace, body={**document, **content})
+        document = {"apiVersion": api_version(ref.kind), "kind": str(ref.kind), "metadata": metadata}
+        query = {"fieldValidation": "Strict"} if is_strict else {}
+        return await self._call("create", ref.kind, ref.namespace, body={**document, **content}, query=query)
 
     async def patch(
         self, ref: ObjectRef, patch: Mapping[str, Any] | Sequence[Any], *, version: str = "", part: str = ""

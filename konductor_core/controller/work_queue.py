@@ -143,7 +143,7 @@ class WorkQueue(Generic[K]):
         moments += [self._pace[key].started for key in self._running if key in self._pace]
         return max(0.0, now - max(self._progressed, min(moments, default=now)))
 
-    def __contains__(self, key: K) -> bool:
+    def __contains__(self, key: object) -> bool:
         return key in self._due or key in self._running or key in self._routine
 
     async def run(self) -> None:

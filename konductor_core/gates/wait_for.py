@@ -6,12 +6,13 @@ one. And the leftovers of an earlier release meet no condition.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from konductor_core.gates.evaluate import GATES_FROM, check_condition, forbidden, reference_of
 from konductor_core.gates.facts import QUOTED, Fact
-from konductor_core.gates.selections import NAMED, is_of_run, lacking_jobs, selection_fact
+from konductor_core.gates.selections import NAMED, KnownJob, is_of_run, is_wanted_end, lacking_jobs, selection_fact
 from konductor_core.models import Check
 from konductor_core.models.gate import AMOUNTS, REPLICATED
 from konductor_core.models.wait_conditions import JobEnd, StatusField
@@ -19,16 +20,15 @@ from konductor_core.values.origins import PastWait
 from konductor_core.values.selectors import is_selector
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Container, Iterable, Mapping, Sequence
 
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
-    "LINGERING",
     "PASSED",
-    "KnownJobs",
     "Outlook",
+    "Standing",
     "Unmet",
     "deciding_fact",
     "ended_waits",
@@ -42,16 +42,21 @@ Outlook = Literal["pending", "absent", "failed"]
 
 PASSED: Final = Fact("passed")
 """Stands for Jobs that a pod no longer needs. It meets the condition."""
-LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
+_LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
 """Stands for a Job without a success that was deleted just now. Else a pod would start before the Job's correction."""
 
 
-class KnownJobs(NamedTuple):
-    """The Jobs of one condition by name: those that exist, those that ended during the wait, and those that linger."""
+class Standing(NamedTuple):
+    """What decides which Jobs count for a pod.
 
-    present: Mapping[str, Fact]
-    deleted: Mapping[str, Fact]
-    lingering: Collection[str]
+    The pod `has_passed` earlier Jobs if a WaitRecord lists the condition for it. `proven` has the uids of the deleted
+    Jobs whose outcomes count for the pod, and `own_work` is the `work` of the pod's own Job.
+    """
+
+    run: str = ""
+    has_passed: bool = False
+    proven: frozenset[str] = frozenset()
+    own_work: str = ""
 
 
 class Unmet(NamedTuple):
@@ -104,35 +109,87 @@ def is_remembered(condition: Condition) -> bool:
     return condition.type == "Job" and condition.wanted != "Running"
 
 
-def deciding_fact(condition: Condition, known: KnownJobs, run: str, *, has_passed: bool) -> Fact | None:
-    """Return the fact that decides a condition on Jobs, or None if no Job counts. The first row that fits decides."""
-    if is_selector(condition.name):
-        names = {*known.present, *known.deleted, *known.lingering}
-        jobs = {name: job for name in names if (job := _selected_job(name, known))}
-        if has_passed and all(job.is_deleting or "Complete" in job.states for job in jobs.values()):
-            return PASSED
-        return selection_fact(jobs, run)
-    present, deleted = known.present.get(condition.name), known.deleted.get(condition.name)
-    if present and not present.is_deleting and is_of_run(present.run, run, is_selected=False):
-        return present
-    if has_passed and known.lingering:
-        return LINGERING
-    if deleted and not _unmet_object(condition, reference_of(condition, ""), deleted, "", run):
-        return deleted
-    if has_passed:
+def deciding_fact(condition: Condition, jobs: Sequence[KnownJob], pod: Standing) -> Fact | None:
+    """Return the fact that decides a condition on Jobs, or None if no Job counts.
+
+    `jobs` are those that the condition matches, and their other attempts. The pod of a revision that has met all its
+    conditions needs no Job, and does not get here.
+    """
+    newest_first = sorted(jobs, key=lambda job: job.order, reverse=True)
+    # A newer attempt voids an outcome, however that attempt has ended, and whether or not it counts itself.
+    valid: set[str] = set()
+    repeated: set[str] = set()
+    for job in newest_first:
+        if not is_of_run(job.fact.run, pod.run, is_selected=False):
+            continue
+        if job.uid in pod.proven and job.name not in repeated and job.work not in repeated:
+            valid.add(job.uid)
+        repeated.update((job.name, job.work))
+    if not is_selector(condition.name):
+        return _named_job(condition, [job for job in newest_first if job.name == condition.name], valid, pod)
+
+    works = defaultdict(list)
+    for job in newest_first:
+        if job.counts_for(condition.name, pod.run) and job.work != pod.own_work:
+            works[job.work].append(job)
+    counted = dict(filter(None, (_selected_job(condition, attempts, valid) for attempts in works.values())))
+    # For a pod that has passed earlier Jobs, it does not matter how many of them are left.
+    if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
-    return present
+    return selection_fact(counted, pod.run)
 
 
-def _selected_job(name: str, known: KnownJobs) -> Fact | None:
-    present, deleted = known.present.get(name), known.deleted.get(name)
-    if present and not present.is_deleting:
-        return present
-    if name in known.lingering or deleted is LINGERING:
-        return LINGERING
-    if deleted and "Complete" in deleted.states:
-        return deleted
-    return present
+def _named_job(condition: Condition, jobs: Sequence[KnownJob], valid: Container[str], pod: Standing) -> Fact | None:
+    """The table for a named Job. The first row that fits decides."""
+    attempts = [job for job in jobs if job.counts_for(condition.name, pod.run)]
+    # 1. The Job exists.
+    for job in attempts:
+        if not job.is_deleted:
+            return job.fact
+    # 2. Its outcome counts for the pod, and meets the condition.
+    for job in attempts:
+        if job.uid in valid and not _unmet_object(condition, reference_of(condition, ""), job.fact, "", pod.run):
+            return job.fact
+    # 3. The pod has passed an earlier Job, but an unsuccessful one was deleted just now.
+    if pod.has_passed and attempts and _lingers(attempts[0]):
+        return _LINGERING
+    # 4. The pod has passed an earlier Job.
+    if pod.has_passed:
+        return PASSED
+    # 5. The pod waits. A Job of another run, or one that is being deleted, only explains why.
+    for job in jobs:
+        if job.is_terminating or not job.is_deleted:
+            return replace(job.fact, is_deleting=job.is_terminating)
+    return None
+
+
+def _selected_job(condition: Condition, attempts: Sequence[KnownJob], valid: Container[str]) -> tuple[str, Fact] | None:
+    """The table for the attempts at one work, the newest first. Return the name and the fact with which they count."""
+    existing = [job for job in attempts if not job.is_deleted]
+    latest = attempts[0]
+    # 1. An attempt is unfinished.
+    for job in existing:
+        if not job.fact.spent:
+            return job.name, job.fact
+    # 2. The latest attempt exists, or its outcome counts for the pod and meets the condition.
+    if not latest.is_deleted or (latest.uid in valid and is_wanted_end(condition, latest.fact)):
+        return latest.name, latest.fact
+    # 3. The latest attempt was deleted just now, without a success.
+    if _lingers(latest):
+        return latest.name, _LINGERING
+    # 4. The latest attempt is being deleted.
+    if latest.is_terminating:
+        return latest.name, replace(latest.fact, is_deleting=True)
+    # 5. An earlier attempt exists.
+    if existing:
+        return existing[0].name, existing[0].fact
+    # 6. The work neither counts nor blocks.
+    return None
+
+
+def _lingers(deleted: KnownJob) -> bool:
+    is_end_unknown = deleted.fact.is_unverified and not deleted.fact.spent
+    return is_end_unknown or (deleted.is_recent and "Complete" not in deleted.fact.states)
 
 
 def unmet_conditions(

@@ -1,6 +1,7 @@
-"""WaitRecord: the controller's record that a revision of a workload has passed the Jobs of its `wait-for`.
+"""WaitRecord: what the controller remembers for `wait-for`. It has no object in Redis and no status.
 
-It has no object in Redis and no status. The revision owns it, so Kubernetes deletes both together.
+A record has one of three contents: the conditions that a revision has passed, the outcome of a Job, or the proof that
+outcomes count for a workload. Kubernetes deletes a record together with its owner.
 """
 
 from __future__ import annotations
@@ -9,16 +10,63 @@ from typing import Any, Final
 
 from konductor_core.values.identity import GROUP, VERSION
 
-__all__ = ["KIND", "PLURAL", "WORKLOAD_LABEL", "crd"]
+__all__ = ["CONTENT_LABEL", "JOB_LABEL", "KIND", "PLURAL", "WORKLOAD_LABEL", "crd"]
 
 KIND: Final = "WaitRecord"
 PLURAL: Final = "waitrecords"
 WORKLOAD_LABEL: Final = f"{GROUP}/workload-uid"
 """Label of a record: the uid of the workload that its revision belongs to."""
+CONTENT_LABEL: Final = f"{GROUP}/record"
+"""Label of a record: `outcome` or `proof`, if it has one of those."""
+JOB_LABEL: Final = f"{GROUP}/outcome-of"
+"""Label of an outcome: the name of its Job, as far as a label can hold it."""
 
+
+def _text(description: str) -> dict[str, Any]:
+    return {"type": "string", "description": description}
+
+
+def _texts(description: str) -> dict[str, Any]:
+    return {"type": "array", "description": description, "items": {"type": "string"}}
+
+
+_OUTCOME: Final = {
+    "type": "object",
+    "description": "What one Job of this namespace did.",
+    "required": ["job", "uid", "state", "work", "createdAt", "version"],
+    "properties": {
+        "job": _text("The Job's name."),
+        "uid": _text("The Job's uid."),
+        "state": {
+            **_text("How the Job has ended. Finished is a failure that may have been a cancellation."),
+            "enum": ["Unfinished", "Finished", "Complete", "Failed", "Stopped", "Superseded"],
+        },
+        "succeeded": {"type": "integer", "format": "int64", "description": "The Job's completions."},
+        "work": _text("What all attempts of the Job share."),
+        "cronJob": _text("The name of the Job's CronJob."),
+        "labels": {"type": "object", "description": "The Job's labels.", "additionalProperties": {"type": "string"}},
+        "createdAt": {**_text("When the Job was created."), "format": "date-time"},
+        "endedAt": {**_text("When the Job has ended."), "format": "date-time"},
+        "version": {"type": "integer", "format": "int64", "description": "The Job's resource version."},
+        "witnesses": _texts("The outcome counts for the owners of the proofs with these IDs."),
+    },
+}
+_PROOF: Final = {
+    "type": "object",
+    "description": "Which outcomes count for the record's owner.",
+    "required": ["kind", "witness"],
+    "properties": {
+        "kind": {
+            **_text("The kind of the owner."),
+            "enum": ["Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ControllerRevision", "Job", "Pod"],
+        },
+        "witness": _text("The ID under which outcomes name the owner."),
+        "jobs": _texts("The uids of further Jobs whose outcomes count."),
+    },
+}
 _SPEC: Final = {
     "type": "object",
-    "description": "What the revision has passed.",
+    "description": "What a revision has passed, or an outcome, or a proof.",
     "required": ["passed"],
     "properties": {
         "passed": {
@@ -26,7 +74,9 @@ _SPEC: Final = {
             "description": "The conditions that were met, as NAMESPACE/job/NAME=STATE, and perhaps :VALUE.",
             "items": {"type": "string"},
         },
-        "run": {"type": "string", "description": "The run of the pod that has passed them; empty for none."},
+        "run": {"type": "string", "description": "The run of the pod, or of the Job; empty for none."},
+        "outcome": _OUTCOME,
+        "proof": _PROOF,
     },
 }
 
@@ -35,7 +85,7 @@ def crd() -> dict[str, Any]:
     """Return the CustomResourceDefinition."""
     schema = {
         "type": "object",
-        "description": "Records that its owner, a revision of a workload, no longer has to wait for some Jobs.",
+        "description": "Remembers awaited Jobs, so that pods can start after those Jobs are deleted.",
         "required": ["spec"],
         "properties": {
             "apiVersion": {"type": "string"},
@@ -47,6 +97,8 @@ def crd() -> dict[str, Any]:
     columns = [
         {"name": "Passed", "type": "string", "jsonPath": ".spec.passed"},
         {"name": "Run", "type": "string", "jsonPath": ".spec.run"},
+        {"name": "Outcome", "type": "string", "jsonPath": ".spec.outcome.state"},
+        {"name": "Proof for", "type": "string", "jsonPath": ".spec.proof.kind"},
         {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
     ]
     version = {"name": VERSION, "served": True, "storage": True, "additionalPrinterColumns": columns}

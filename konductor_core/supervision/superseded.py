@@ -13,7 +13,7 @@ from konductor_core.flows.reading.snapshots import glance
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.kube_objects import KubeJob, KubeObject
 from konductor_core.work.arrivals.attempts import Attempt
 from konductor_core.work.arrivals.jobs import Job
 from konductor_core.work.arrivals.outcomes import fatal_waits, is_job_superseded, real_successes
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
 __all__ = [
     "are_superseded",
-    "deleted_job_fact",
     "fact_and_fatal_waits",
+    "job_fact_and_fatal_waits",
     "judge_hold",
     "with_followers",
     "workload_fact",
@@ -150,17 +150,9 @@ def workload_fact(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[F
 def fact_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tuple[Fact, tuple[str, ...]]:
     """Return what `workload_fact` knows without Redis, and the waits that may yet show a failure as superseded."""
     fact = subject_fact(kind, body)
-    job = Job.of(body) if kind == "Job" and pods else None
-    if job:
-        done = real_successes(job, pods)
-        fact = replace(fact, amount=done)
-        if job.outcome == "Complete" and done == job.succeeded:
-            return fact, ()
-        if is_job_superseded(job, pods):
-            return fact.superseded(), ()
-        if job.outcome == "Complete":
-            return fact.stopped(), ()
-    elif kind == "Pod" and (pod := Attempt.read(body)):
+    if kind == "Job" and pods:
+        return job_fact_and_fatal_waits(fact, Job.progress_of(KubeJob(body)), pods)
+    if kind == "Pod" and (pod := Attempt.read(body)):
         pods = [pod]
         if pod.is_superseded:
             return fact.superseded(), ()
@@ -169,8 +161,14 @@ def fact_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tupl
     return fact, fatal_waits(pods) if "Failed" in fact.states else ()
 
 
-def deleted_job_fact(last_seen: Fact, pods: Sequence[Attempt]) -> Fact:
-    """Return what `workload_fact` would say of a Job that was deleted, as far as its known `pods` still show that."""
-    if "Failed" in last_seen.states or any(pod.is_false_success for pod in pods):
-        return last_seen.unverified("it was deleted")
-    return last_seen
+def job_fact_and_fatal_waits(fact: Fact, job: Job, pods: Sequence[Attempt]) -> tuple[Fact, tuple[str, ...]]:
+    """Return the same for a Job, from the `fact` in its status."""
+    done = real_successes(job, pods)
+    fact = replace(fact, amount=done)
+    if job.outcome == "Complete" and done == job.succeeded:
+        return fact, ()
+    if is_job_superseded(job, pods):
+        return fact.superseded(), ()
+    if job.outcome == "Complete":
+        return fact.stopped(), ()
+    return fact, fatal_waits(pods) if "Failed" in fact.states else ()

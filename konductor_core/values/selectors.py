@@ -49,4 +49,4 @@ def selects(selector: str, labels: Mapping[str, object]) -> bool:
 
 @lru_cache(maxsize=256)
 def _equalities(selector: str) -> list[list[str]]:
-    return [term.split("=") for term in selector[1:-1].split(",")]
+    return [term.split("=") for term in selector[1:-1].split(",") if term]

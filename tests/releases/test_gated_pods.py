@@ -82,10 +82,11 @@ async def test_a_wait_record_starts_a_replacement_after_the_job_is_gone(versions
 
 
 def recorded(stage):
-    """Return the conditions that the WaitRecords list."""
+    """Return the conditions that the WaitRecords list, and the Jobs whose outcomes they have."""
     names = [name for resource, _, name in stage.api.objects if resource == WAIT_RECORDS]
-    records = filter(None, (stage.api.get_object(WAIT_RECORDS, "etl", name) for name in names))
-    return {condition for record in records for condition in record["spec"]["passed"]}
+    specs = [record["spec"] for name in names if (record := stage.api.get_object(WAIT_RECORDS, "etl", name))]
+    jobs = {spec["outcome"]["job"] for spec in specs if "outcome" in spec}
+    return jobs | {condition for spec in specs for condition in spec["passed"]}
 
 
 async def add_ended_job(stage, name, state):
@@ -108,8 +109,8 @@ async def test_records_of_names_and_selectors_outlast_their_jobs(versions, any_s
             await add_gated(stage, "first", creationTimestamp="2026-01-01T00:00:00Z", **waiter)
             for name, state in jobs.items():
                 await add_ended_job(stage, name, state)
-            await eventually(lambda: len(recorded(stage)) == len(passed), "the three conditions are recorded")
-            assert recorded(stage) == passed
+            has_outcomes = not versions[0]
+            await eventually(lambda: recorded(stage) == (set(jobs) if has_outcomes else passed), "all is recorded")
             if record == "complete":
                 await add_ended_job(stage, "last", "Complete")
                 await starts(stage, "first")
@@ -122,5 +123,9 @@ async def test_records_of_names_and_selectors_outlast_their_jobs(versions, any_s
             if record == "partial":
                 await eventually(lambda: "job/last" in str(stage.api.events("replacement")), "it waits for the rest")
                 assert stage.api.get_object(PODS, "etl", "replacement")["spec"]["schedulingGates"]
+                # 0.5.0 ignores outcomes, and needs the Jobs again.
+                assert ("job/migrate" in str(stage.api.events("replacement"))) == has_outcomes
+                for name, state in jobs.items() if has_outcomes else ():
+                    await add_ended_job(stage, name, state)
                 await add_ended_job(stage, "last", "Complete")
             await starts(stage, "replacement")

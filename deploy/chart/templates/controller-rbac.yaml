@@ -25,6 +25,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch]
+  # The run of a Job that was created by hand depends on the time zone of its CronJob.
+  - apiGroups: [batch]
+    resources: [cronjobs]
+    verbs: [get]
   - apiGroups: [apps]
     resources: [deployments, statefulsets, daemonsets]
     verbs: [get, list, watch]

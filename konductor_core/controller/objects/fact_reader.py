@@ -15,29 +15,30 @@ from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.gates import evaluate as gates
 from konductor_core.gates.facts import FACTS, Fact, fact_of
 from konductor_core.kube_client import Scope
-from konductor_core.pods.annotations import ACQUIRES, PREFIX, Annotation
-from konductor_core.supervision.superseded import deleted_job_fact, fact_and_fatal_waits, workload_fact
+from konductor_core.pods.annotations import COORDINATED_LABEL
+from konductor_core.supervision.superseded import are_superseded, fact_and_fatal_waits, job_fact_and_fatal_waits
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.values.kube_objects import KubeJob
-from konductor_core.values.selectors import is_selector, selects
+from konductor_core.values.selectors import is_selector
 from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.work.conditions.jobs import SeenJob
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Collection, Container, Iterable
+    from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 
     from konductor_core.controller.datastore.store import Store
-    from konductor_core.controller.watches.view import GateSubject, Namespace, Pod, View
+    from konductor_core.controller.watches.view import Namespace, Pod, View
+    from konductor_core.gates.selections import KnownJob
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.api_kinds import ApiKind
-    from konductor_core.values.shapes import Json
 
 __all__ = ["FactReader"]
 
 REDIS_TIMEOUT: Final = 1.0
 """Seconds for which a pod's verdict waits for Redis to tell why a Job has failed."""
+FEW_JOBS: Final = 10
+"""The most Jobs whose pods are listed Job by Job. For more, one list of the namespace's pods costs less."""
 
 _OURS: Final = frozenset(Kind)
-_STOPPABLE: Final = frozenset({*ACQUIRES.values(), Annotation.ON_LOST})
 
 
 class FactReader:
@@ -72,7 +73,6 @@ class FactReader:
         self._watchers: Counter[tuple[str, str]] = Counter()
         self._subjects = GateSubjects(api, view.workloads, kinds, changed=self.changed, kind_changed=self._kind_changed)
         self.listeners: list[Callable[[ObjectRef], None]] = []
-        view.workloads.listeners.append(self._subject_changed)
         view.pods.listeners.append(self._pod_changed)
         view.namespaces.listeners.append(self._namespace_changed)
 
@@ -137,35 +137,27 @@ class FactReader:
         """Tell if `view.workloads` has a target, provided that it exists."""
         return self._subjects.covers(target)
 
-    async def of_deleted_job(self, job: GateSubject) -> Fact:
-        """Return the state of a Job that has ended, from what the watch has shown before its deletion."""
-        return deleted_job_fact(job.fact, await self._known_pods(job.uid))
+    async def stopped_pods(self, job_uid: str) -> int:
+        """Return how many of a Job's pods Konductor is known to have ended."""
+        return sum(pod.is_ended_by_konductor for pod in await self._known_pods(job_uid))
 
-    def lacks_pod_ends(self, job_uid: str, listed: Container[str] = ()) -> bool:
-        """Tell if the watch has yet to show how a pod of a Job has ended, which Konductor may have stopped."""
-        return any(
-            pod.job_uid == job_uid and pod.uid not in listed and pod.wanted.acquires and not pod.ended
-            for pod in self._view.pods.items.values()
-        )
+    def job_changed(self, namespace: str, job: KnownJob) -> None:
+        """Report the dependents that name or select a Job."""
+        self.changed(ObjectRef("Job", namespace, job.name))
+        for selector in self._selectors.get(namespace, ()):
+            if job.matches(selector.name):
+                self.changed(selector)
 
     def _kind_changed(self, kind: str) -> None:
         for target in self._dependents:
             if target.kind == kind:
                 self.changed(target)
 
-    def _subject_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
-        for selector in self._selectors.get(key.namespace, ()) if key.kind == "Job" else ():
-            if any(job and selects(selector.name, job.labels) for job in (before, after)):
-                self.changed(selector)
-
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         for pod in filter(None, (before, after)):
             if pod.wanted.acquires or (pod.attempt and pod.attempt.is_ended_by_konductor):
                 self.changed(key)
                 self.changed(ObjectRef("Job", key.namespace, pod.job))
-                if pod.job and (after is None or after.ended):
-                    for selector in self._selectors.get(key.namespace, ()):
-                        self.changed(selector)
 
     def _namespace_changed(self, name: str, before: Namespace | None, after: Namespace | None) -> None:
         if (before and before.gates_from) != (after and after.gates_from):
@@ -196,45 +188,76 @@ class FactReader:
         found = self._view.workloads.items.get(target)
         if found and "Failed" in found.fact.states:
             return False
-        if found and any(pod.is_ended_by_konductor for pod in await self._known_pods(found.uid)):
+        if found and await self.stopped_pods(found.uid):
             return False
         return self._subjects.covers(target) and self._view.workloads.items.get(target) is found
 
     async def _fetched(self, target: ObjectRef, *, may_lack_redis: bool) -> Fact | None:
         """Return the present state from the API: the known one may be that of an object that was replaced since."""
         body = await self._api.get(target)
-        return None if body is None else await self.of_workload(target.kind, body, may_lack_redis=may_lack_redis)
+        if body is None:
+            return None
+        if target.kind == "Job":
+            return (await self.of_jobs([SeenJob.of(body)], may_lack_redis=may_lack_redis))[0]
+        fact, waits = fact_and_fatal_waits(target.kind, body, [])
+        return _with_cause(
+            fact, is_superseded=await self._are_superseded(target.namespace, waits, may_lack_redis=may_lack_redis)
+        )
 
-    async def of_workload(self, kind: str, body: Json, *, may_lack_redis: bool) -> Fact:
-        """Return the state of a workload in an answer of the API."""
-        pods = await self._pods_of(KubeJob(body)) if kind == "Job" else []
-        if pods is None:
-            return Fact("Terminating", detail="the end of a deleted pod is not known yet")
-        fact, waits = fact_and_fatal_waits(kind, body, pods)
+    async def of_jobs(self, jobs: Sequence[SeenJob], *, may_lack_redis: bool) -> list[Fact]:
+        """Return the states of Jobs of one namespace, as their pods show them. The Jobs may have been deleted."""
+        doubtful = [job for job in jobs if job.needs_pods or await self._known_pods(job.known.uid)]
+        pods_of = await self._pods_of(doubtful) if doubtful else {}
+        causes: dict[tuple[str, ...], bool | None] = {}
+        facts = []
+        for job in jobs:
+            fact, pods = job.known.fact, pods_of.get(job.known.uid, [])
+            if pods is None:
+                detail = "the end of a deleted pod is not known yet"
+                fact = Fact("Terminating", detail=detail, run=fact.run, is_unverified=True)
+            elif pods:
+                fact, waits = job_fact_and_fatal_waits(fact, job.progress, pods)
+                if waits not in causes:
+                    causes[waits] = await self._are_superseded(
+                        job.progress.namespace, waits, may_lack_redis=may_lack_redis
+                    )
+                fact = _with_cause(fact, is_superseded=causes[waits])
+            facts.append(fact)
+        return facts
+
+    async def _are_superseded(self, namespace: str, waits: Sequence[str], *, may_lack_redis: bool) -> bool | None:
+        """Tell if failed waits are due to superseded work. None if Redis is away."""
         if not waits:
-            return fact
+            return False
         if not may_lack_redis:
-            return await self._store.run(workload_fact(kind, body, pods))
+            return await self._store.run(are_superseded(namespace, waits))
         if not self._is_down():
             with suppress(Unavailable, TimeoutError):
                 async with asyncio.timeout(REDIS_TIMEOUT):
-                    return await self._store.run(workload_fact(kind, body, pods))
-        return fact.unverified("but Redis is needed to tell if it was superseded")
+                    return await self._store.run(are_superseded(namespace, waits))
+        return None
 
-    async def _pods_of(self, job: KubeJob) -> list[Attempt] | None:
-        """Return the present pods of a Job, and deleted ones that the ledger knows. None if the watch of pods lags."""
-        is_coordinated = any(name.startswith(PREFIX) for name in job.template.annotations)
-        if job.outcome == "Complete":  # only a pod that Konductor may stop can make that a false success
-            is_coordinated = not _STOPPABLE.isdisjoint(job.template.annotations)
-        if not is_coordinated and not await self._known_pods(job.uid):
-            return []
-        labels = (job.spec.get("selector") or {}).get("matchLabels") or {}
-        scope = Scope("Pod", job.namespace, ",".join(f"{name}={value}" for name, value in labels.items()))
-        listed, _ = await self._api.snapshot(scope, Attempt.read)
-        pods = {pod.uid: pod for pod in listed if pod and pod.job_uid == job.uid}
-        known = await self._known_pods(job.uid)
-        if self.lacks_pod_ends(job.uid, pods):
-            return None
-        for pod in known:
-            pods[pod.uid] = pods[pod.uid].after(pod) if pod.uid in pods else pod
-        return list(pods.values())
+    async def _pods_of(self, jobs: Sequence[SeenJob]) -> dict[str, list[Attempt] | None]:
+        """Return each Job's present pods, and deleted ones that the ledger knows. None if the watch of pods lags."""
+        pods: dict[str, dict[str, Attempt]] = {job.known.uid: {} for job in jobs}
+        for selector in [job.pod_selector for job in jobs] if len(jobs) <= FEW_JOBS else [COORDINATED_LABEL]:
+            listed, _ = await self._api.snapshot(Scope("Pod", jobs[0].progress.namespace, selector), Attempt.read)
+            for pod in filter(None, listed):
+                if pod.job_uid in pods:
+                    pods[pod.job_uid][pod.uid] = pod
+        # Konductor may have stopped a pod that is gone, and whose end the watch has yet to show.
+        lagging = {
+            pod.job_uid
+            for pod in self._view.pods.items.values()
+            if pod.job_uid in pods and pod.uid not in pods[pod.job_uid] and not pod.ended and pod.wanted.acquires
+        }
+        for uid, own in pods.items():
+            for pod in await self._known_pods(uid):
+                own[pod.uid] = own[pod.uid].after(pod) if pod.uid in own else pod
+        return {uid: None if uid in lagging else list(own.values()) for uid, own in pods.items()}
+
+
+def _with_cause(fact: Fact, *, is_superseded: bool | None) -> Fact:
+    if is_superseded is None:
+        return fact.unverified("but Redis is needed to tell if it was superseded")
+    return fact.superseded() if is_superseded else fact

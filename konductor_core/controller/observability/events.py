@@ -18,11 +18,11 @@ from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.observability.allowance import Allowance
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.flows.protocol import objects
-from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, Missing
+from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, Missing, api_version
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.supervision.superseded import are_superseded
 from konductor_core.values.durations import MINUTE, rfc3339, to_text
-from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
+from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -98,10 +98,9 @@ class _Writer:
         """Create an Event unless one with the same `identity` exists. `moments` are the first and last, in ms."""
         self._allowances[about.namespace].use()
         name = f"{about.name[:230]}.{sha256(identity.encode()).hexdigest()[:16]}"
-        version = API_VERSION if about.kind in set(Kind) else "v1"
         body: dict[str, Any] = {
             "involvedObject": {
-                "apiVersion": version,
+                "apiVersion": api_version(about.kind),
                 "kind": about.kind,
                 "namespace": about.namespace,
                 "name": about.name,

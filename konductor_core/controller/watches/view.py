@@ -16,8 +16,10 @@ from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.kube_objects import KubeObject, moment_ms
+from konductor_core.work.conditions.jobs import SeenJob
 from konductor_core.work.conditions.revisions import template_of
 from konductor_core.work.conditions.subjects import subject_fact
+from konductor_core.work.conditions.waiters import Template
 from konductor_core.work.lifecycle.pods import Pod
 
 if TYPE_CHECKING:
@@ -116,18 +118,21 @@ class GateSubject:
     uid: str = ""
     waiting_generation: int = 0
     """Of a workload whose pods have `wait-for`: the generation for which its controller has made a revision."""
-    labels: Mapping[str, str] = field(default_factory=dict)
-    """Those of a Job."""
+    job: SeenJob | None = None
+    template: Template | None = None
 
     @classmethod
     def of(cls, kind: str, body: Mapping[str, Any]) -> GateSubject:
         """Return the object in an answer of the API."""
         subject = KubeObject({"metadata": body.get("metadata")})  # the rest of a further kind may have any form
-        generation = 0
+        key = subject.ref(kind)
+        if kind == "Job":
+            job = SeenJob.of(body)
+            return cls(key, subject.version, job.known.fact, subject.uid, job=job, template=Template.of(kind, body))
+        generation, template = 0, None
         if kind in REPLICATED and Annotation.WAIT_FOR in template_of(kind, body).annotations:
-            generation = KubeObject(body).count("observedGeneration")
-        labels = subject.labels if kind == "Job" else {}
-        return cls(subject.ref(kind), subject.version, subject_fact(kind, body), subject.uid, generation, labels)
+            generation, template = KubeObject(body).count("observedGeneration"), Template.of(kind, body)
+        return cls(key, subject.version, subject_fact(kind, body), subject.uid, generation, template=template)
 
 
 Workload = GateSubject
@@ -284,7 +289,7 @@ class View:
     """All tables. `synced` is true once everything was listed and the watches report all changes.
 
     `pods` has those that concern Konductor, `workloads` what is in the namespaces that undecided gates and
-    waiting pods name, or in which Jobs have a run.
+    waiting pods name, or in which Jobs or waiters have a run.
     """
 
     resources: Resources = field(default_factory=Resources)

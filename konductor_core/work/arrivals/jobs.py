@@ -113,6 +113,20 @@ class Job:
         return replace(latest, counted=tuple(dict.fromkeys((*before.counted, *self.counted))))
 
     @classmethod
+    def progress_of(cls, job: KubeJob) -> Job:
+        """Return a Job with only what tells, together with its pods, whether it was stopped or superseded."""
+        return cls(
+            namespace=job.namespace,
+            name=job.metadata["name"],
+            uid=job.uid,
+            work=work_of(job.metadata),
+            succeeded=job.succeeded,
+            completed=ranges_of(job.status.get("completedIndexes") or ""),
+            failed=ranges_of(job.status.get("failedIndexes") or ""),
+            outcome=job.outcome,
+        )
+
+    @classmethod
     def of(cls, body: Mapping[str, Any]) -> Job:
         """Return the Job in an answer of the API."""
         job = KubeJob(body)
@@ -120,23 +134,16 @@ class Job:
         known = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
         by_index, templates = _templates(json.dumps({"metadata": known, "spec": spec}))
         moment = scheduled_time(metadata, None)
-        return cls(
-            namespace=job.namespace,
-            name=metadata["name"],
-            uid=job.uid,
-            work=work_of(metadata),
+        return replace(
+            cls.progress_of(job),
             completions=spec.get("completions") or 0,
             size=job.size,
             by_index=by_index,
             cron_job=cron_job_of(metadata),
             scheduled=job.annotations.get(SCHEDULED, ""),
             is_controlled=bool(job.manager),
-            succeeded=job.succeeded,
-            completed=ranges_of(status.get("completedIndexes") or ""),
-            failed=ranges_of(status.get("failedIndexes") or ""),
             kept=ranges_of(job.template.annotations.get(DONE_INDEXES, "")),
             counted=tuple((status.get("uncountedTerminatedPods") or {}).get("succeeded") or ()),
-            outcome=job.outcome,
             reason=job.reason,
             created_ms=job.created_ms,
             time_ms=0 if isinstance(moment, str) else int(moment.timestamp()) * 1000,

@@ -1,7 +1,8 @@
 """WaitRecords: their names, and which revisions they count for. Pure.
 
 A *complete* record says that a pod of the revision has met all its conditions. Only its name shows that, because 0.4.0
-goes by the name alone. Any other record says that the revision has passed the Jobs that the record lists.
+goes by the name alone. Any other record says that the revision has passed the Jobs that the record lists: it was
+restored, or 0.5.0 has written it. A record with an outcome or a proof lists none, so earlier releases ignore it.
 """
 
 import json
@@ -10,6 +11,7 @@ from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
 from konductor_core.gates.evaluate import reference_of
+from konductor_core.gates.selections import KnownJob
 from konductor_core.gates.wait_for import is_remembered
 from konductor_core.models import Condition
 from konductor_core.models.wait_record import KIND, WORKLOAD_LABEL
@@ -18,12 +20,18 @@ from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject, moment_ms
 from konductor_core.values.shapes import Json
+from konductor_core.work.conditions.outcomes import Outcome, Proof
 from konductor_core.work.conditions.revisions import OF_WORKLOADS, Revision, RevisionRef
 
-__all__ = ["WaitRecord", "family_of", "record_key", "record_spec", "spelling"]
+__all__ = ["WaitRecord", "family_of", "outcome_key", "record_key", "record_spec", "spelling", "witness_of"]
 
 _ADMISSION_MS: Final = 2 * SECOND
 """The API server dates an object's first field manager before admission, and its creation afterwards."""
+_REVISION_KINDS: Final = {
+    "Deployment": "ReplicaSet",
+    "StatefulSet": "ControllerRevision",
+    "DaemonSet": "ControllerRevision",
+}
 
 
 class WaitRecord(NamedTuple):
@@ -36,6 +44,10 @@ class WaitRecord(NamedTuple):
     owner: RevisionRef | None
     workload_uid: str
     was_owned_here: bool
+    uid: str
+    created_ms: int
+    outcome: Outcome | None
+    proof: Proof | None
 
     @classmethod
     def of(cls, body: Json) -> Self:
@@ -45,15 +57,20 @@ class WaitRecord(NamedTuple):
             first = record.owners[0]
             owner = RevisionRef(ObjectRef(first["kind"], record.namespace, first["name"]), first["uid"])
         writes = [each for each in record.metadata.get("managedFields") or () if each.get("manager") == CONTROLLER]
+        run, outcome, proof = record.spec.get("run", ""), record.spec.get("outcome"), record.spec.get("proof")
         return cls(
             key=record.ref(KIND),
             version=record.version,
-            run=record.spec.get("run", ""),
+            run=run,
             passed=frozenset(record.spec["passed"]),
             owner=owner,
             workload_uid=record.labels.get(WORKLOAD_LABEL, ""),
             # A backup tool may restore the field managers, but those keep their times.
             was_owned_here=any(moment_ms(each.get("time")) + _ADMISSION_MS >= record.created_ms for each in writes),
+            uid=record.uid,
+            created_ms=record.created_ms,
+            outcome=Outcome.of(outcome, run) if outcome else None,
+            proof=Proof.of(proof) if proof else None,
         )
 
     @property
@@ -70,10 +87,10 @@ class WaitRecord(NamedTuple):
 
 
 def family_of(revision: ObjectRef) -> ObjectRef:
-    """Return what the revisions of one workload have in common. Only their owners prove that they belong together."""
+    """Return what a workload and its revisions have in common. Only their owners prove that they belong together."""
     if revision.kind in OF_WORKLOADS:
         return revision._replace(name=revision.name.rpartition("-")[0])
-    return revision
+    return revision._replace(kind=_REVISION_KINDS.get(revision.kind, revision.kind))
 
 
 def spelling(condition: Condition, namespace: str) -> str:
@@ -93,3 +110,15 @@ def record_key(revision: Revision, spec: Json, *, is_complete: bool) -> ObjectRe
     identity = [revision.uid, spec] if is_complete else [revision.uid, spec, "partial"]
     digest = sha256(json.dumps(identity).encode()).hexdigest()[:16]
     return ObjectRef(KIND, revision.ref.namespace, f"{revision.ref.name[:200].rstrip('.')}-{digest}")
+
+
+def witness_of(complete_record: ObjectRef) -> str:
+    """Return the ID of the waiter that would get this complete record: the hash of its uid, run and conditions."""
+    return complete_record.name.rpartition("-")[2]
+
+
+def outcome_key(namespace: str, job: KnownJob) -> ObjectRef:
+    """Return the name of a Job's outcome. Each attempt has its own, so that none can overwrite a newer one."""
+    digest = sha256(job.uid.encode()).hexdigest()[:16]
+    # Without the prefix, 0.5.0 would give a restored outcome to the next Job of that name.
+    return ObjectRef(KIND, namespace, f"outcome.{job.name[:200].rstrip('.')}-{digest}")

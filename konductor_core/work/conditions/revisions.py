@@ -12,9 +12,9 @@ from konductor_core.values.shapes import mapping
 if TYPE_CHECKING:
     from konductor_core.values.shapes import Json
 
-__all__ = ["API_VERSIONS", "OF_WORKLOADS", "Revision", "RevisionRef", "revision_of", "template_of"]
+__all__ = ["OF_WORKLOADS", "REVISIONS", "Revision", "RevisionRef", "revision_of", "template_of"]
 
-API_VERSIONS: Final = {"ReplicaSet": "apps/v1", "ControllerRevision": "apps/v1", "Job": "batch/v1", "Pod": "v1"}
+REVISIONS: Final = ("ReplicaSet", "ControllerRevision", "Job", "Pod")
 """The kinds of revisions. A Job is its own only revision, and so is a pod that has no other."""
 OF_WORKLOADS: Final = ("ReplicaSet", "ControllerRevision")
 """The kinds whose names are the name of their workload and a hash of their template."""

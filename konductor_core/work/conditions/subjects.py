@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from konductor_core.gates.facts import Fact
     from konductor_core.values.shapes import Json
 
-__all__ = ["subject_fact"]
+__all__ = ["subject_fact", "template_value"]
 
 
 def subject_fact(kind: str, body: Json) -> Fact:
@@ -30,7 +30,9 @@ def subject_fact(kind: str, body: Json) -> Fact:
         return fact
     if kind == "Job":
         job = KubeJob(body)
-        return replace(fact, is_deleting=subject.is_deleting, run=_run_of(job), ended_ms=job.ended_ms)
+        variables = Variables(job.template.labels, job.template.annotations, scheduled_time(job.metadata, None))
+        run = template_value(variables, Annotation.RUN)
+        return replace(fact, is_deleting=subject.is_deleting, run=run, ended_ms=job.ended_ms)
     fields = dict(_plain_fields(body.get("status")))
     is_outdated = subject.is_outdated(fields.get(".status.observedGeneration"))
     return replace(fact, is_deleting=subject.is_deleting, fields=fields, is_outdated=is_outdated)
@@ -48,13 +50,11 @@ def _plain_fields(status: object) -> Iterator[tuple[str, str]]:
             yield place, json.dumps(value)
 
 
-def _run_of(job: KubeJob) -> str:
-    """Return the run of a Job's pods. A variable that only the pods can replace stays, so that no run equals it."""
-    template = job.template
-    if Annotation.RUN not in template.annotations:
+def template_value(template: Variables, annotation: Annotation) -> str:
+    """Return an annotation as pods get it. A variable that only the pods can replace stays, so no value equals it."""
+    if annotation not in template.annotations:
         return ""
-    variables = Variables(template.labels, template.annotations, scheduled_time(job.metadata, None))
     try:
-        return variables.value_of(Annotation.RUN)
+        return template.value_of(annotation)
     except InvalidInput:
-        return str(template.annotations[Annotation.RUN])
+        return str(template.annotations[annotation])

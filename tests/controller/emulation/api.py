@@ -36,6 +36,7 @@ ENDPOINT_SLICES: Final = kmock.resource("discovery.k8s.io", "v1", "endpointslice
 DAEMON_SETS: Final = kmock.resource("apps", "v1", "daemonsets")
 REPLICA_SETS: Final = kmock.resource("apps", "v1", "replicasets")
 CONTROLLER_REVISIONS: Final = kmock.resource("apps", "v1", "controllerrevisions")
+CRON_JOBS: Final = kmock.resource("batch", "v1", "cronjobs")
 WAIT_RECORDS: Final = kmock.resource(GROUP, VERSION, "waitrecords")
 _SERVED: ContextVar[tuple[kmock.Request, ...]] = ContextVar("served", default=())
 WRITES: Final = {kmock.action.CREATE, kmock.action.UPDATE, kmock.action.DELETE}
@@ -82,6 +83,7 @@ class Api(kmock.KubernetesEmulator):
             (DAEMON_SETS, "DaemonSet", True),
             (REPLICA_SETS, "ReplicaSet", True),
             (CONTROLLER_REVISIONS, "ControllerRevision", True),
+            (CRON_JOBS, "CronJob", True),
             (WAIT_RECORDS, "WaitRecord", True),
             (SERVICES, "Service", True),
             (ENDPOINT_SLICES, "EndpointSlice", True),

@@ -23,6 +23,7 @@ import fakeredis
 from konductor_core import Konductor
 from konductor_core.controller.datastore.store import Store, keys_of
 from konductor_core.controller.objects.fact_reader import FactReader
+from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.observability.faults import Faults
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
 from konductor_core.controller.pods.waiting.wait_for.conditions import PodConditions
@@ -184,18 +185,19 @@ class MemoryApi(KubernetesClient):
             for label, equals, value in (term.partition("=") for term in query.get("labelSelector", "").split(",")):
                 if equals:
                     listed = [item for item in listed if item["metadata"].get("labels", {}).get(label) == value]
-            return {"items": listed}
+            return {"items": listed, "metadata": {"resourceVersion": str(next(self._versions))}}
         if verb == "create":
             name = body["metadata"]["name"]
             if ObjectRef(kind, namespace, name) in self.objects:
                 raise Conflict(f"{name} exists", 409)
-            self.put(ObjectRef(kind, namespace, name), merged(body, {"metadata": {"uid": f"uid-{name}"}}))
+            metadata = {"uid": f"uid-{name}", "creationTimestamp": rfc3339(wall_clock_ms() // 1000 * 1000)}
+            self.put(ObjectRef(kind, namespace, name), merged(body, {"metadata": metadata}))
         key = ObjectRef(kind, namespace, name)
         if key not in self.objects:
             raise Missing(f"{key} not found", 404)
         if verb not in {"get", "create"}:
             self._write(verb, key, body, part)
-        return self.objects[key]
+        return self.objects.get(key, {})
 
     def _listed(self, kind, namespace, selector):
         fields = [term.split("=") for term in selector.split(",") if term]
@@ -214,7 +216,10 @@ class MemoryApi(KubernetesClient):
             if expected.get(field) not in {None, present["metadata"][field]}:
                 raise Conflict(f"the {field} of {key} is another", 409)
         assert ("status" in body) == (part == "status")
-        self.put(key, merged(present, DELETING if verb == "delete" else body), watched=self.has_watch)
+        if (verb, key.kind) == ("delete", "WaitRecord"):
+            self.put(key, None)
+        else:
+            self.put(key, merged(present, DELETING if verb == "delete" else body), watched=self.has_watch)
 
 
 class World:

@@ -256,7 +256,7 @@ class SchedulingGates:
         if pod is None:
             self._queue_without_redis.forget(key)
         elif pod.gate.in_redis:
-            self._conditions.watch_jobs(pod.first_seen)
+            await self._conditions.record_jobs(pod.first_seen, lambda: self._waiting.get(key) is pod)
         else:
             return await self._check(key, pod)
         return None
@@ -283,6 +283,8 @@ class SchedulingGates:
 
     async def _unmet_conditions(self, pod: _WaitingPod) -> list[_Pending]:
         unmet = await self._conditions.unmet(pod.first_seen) if pod.gate.conditions else []
+        if unmet is None:
+            return [_Pending(pod.first_seen.key, "the list of its Jobs", timeout_ms=None)]
         if not unmet:
             return []
         names = ", ".join(condition.check.ref.relative_to(pod.first_seen.key.namespace) for condition in unmet)

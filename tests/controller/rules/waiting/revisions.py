@@ -45,5 +45,10 @@ def records(world):
     return {key: body for key, body in world.api.objects.items() if key.kind == "WaitRecord"}
 
 
+def outcomes(world):
+    stored = [body["spec"]["outcome"] for body in records(world).values() if "outcome" in body["spec"]]
+    return sorted((outcome["job"], outcome["state"]) for outcome in stored)
+
+
 def reasons(world):
     return [notice.reason for notice in world.notices]

@@ -4,6 +4,7 @@ from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation.workloads import rolled_out
 from tests.controller.rules.gated import is_gated
+from tests.controller.rules.replica import Replica
 from tests.controller.rules.waiting.revisions import SOON, create, now
 from tests.controller.rules.world import merged
 
@@ -11,7 +12,7 @@ GATED = {"spec": {"schedulingGates": [{"name": SCHEDULING_GATE}]}}
 DB = ObjectRef("Deployment", "etl", "db")
 
 
-def set_job(world, state, name="migrate", *, uid="", labels=None, **annotations):
+def set_job(world, state, name="migrate", *, uid="", labels=None, patch=None, **annotations):
     """Create or change a Job, or delete it with None. No time passes."""
     key = ObjectRef("Job", "etl", name)
     status = {"active": 1, "ready": 1}
@@ -24,7 +25,7 @@ def set_job(world, state, name="migrate", *, uid="", labels=None, **annotations)
         "spec": {"template": {"metadata": {"annotations": named}}},
         "status": status,
     }
-    create(world, key, state and merged(body, {"metadata": {"uid": uid or f"uid-{name}"}}))
+    create(world, key, state and merged(merged(body, patch or {}), {"metadata": {"uid": uid or f"uid-{name}"}}))
 
 
 async def job(world, *states, **more):
@@ -32,6 +33,14 @@ async def job(world, *states, **more):
     for state in states:
         set_job(world, state, **more)
     await world.wait(SOON)
+
+
+async def restart_controller(world, meanwhile=lambda: None):
+    await world.stop()
+    for table in (world.view.pods, world.view.workloads, world.view.namespaces, world.view.resources):
+        table.listeners.clear()
+    meanwhile()
+    await Replica(world).lead()
 
 
 async def database(world, *, is_ready):

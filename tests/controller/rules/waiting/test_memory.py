@@ -26,12 +26,13 @@ from tests.controller.rules.waiting.revisions import (
     WORKLOADS,
     create,
     now,
+    outcomes,
     owned_by,
     records,
     revision,
 )
-from tests.controller.rules.waiting.shop import database, job, set_job, starts
-from tests.controller.rules.world import DELETING, merged
+from tests.controller.rules.waiting.shop import database, job, restart_controller, set_job, starts
+from tests.controller.rules.world import DELETING, merged, pod_key
 
 __all__ = ["_without_sockets"]
 
@@ -40,13 +41,6 @@ pytestmark = pytest.mark.skipping_loop
 BOTH = "job/migrate, deployment/db"
 OF_V2 = {"metadata": {"annotations": {"konductor.io/wait-for": "job/migrate", "konductor.io/run": "v2"}}}
 WAITS = {"metadata": {"annotations": {"konductor.io/wait-for": "job/migrate"}}}
-
-
-async def restart_controller(world):
-    await world.stop()
-    for table in (world.view.pods, world.view.workloads, world.view.namespaces, world.view.resources):
-        table.listeners.clear()
-    await Replica(world).lead()
 
 
 def pod_of(world, kind):
@@ -149,10 +143,13 @@ async def test_a_deleted_job_counts_only_once_it_is_known_that_its_pod_was_not_s
     replica = await Replica(world).lead()
     await starts(world, wait_for=BOTH)
     world.add_pod("migrate-1", owned_by("Job", "migrate"), acquire_mutex="m")
+    pod = world.api.objects.pop(pod_key("migrate-1"))  # the watch of pods lags
     await job(world, "Complete", None, acquire_mutex="m")
-    assert records(world) == {}
+    assert outcomes(world) == []
     marks = {STOPPED: SUPERSEDED} if is_stopped else {}
-    world.change_pod("migrate-1", {"metadata": {"annotations": marks}, "status": {"phase": "Succeeded"}})
+    world.api.put(
+        pod_key("migrate-1"), merged(pod, {"metadata": {"annotations": marks}, "status": {"phase": "Succeeded"}})
+    )
     world.remove_pod("migrate-1")
     await world.wait(2 * ledger.KEPT_UNREPORTED)
     assert replica.controller.ledger.pods.items == {}
@@ -169,9 +166,9 @@ async def test_only_the_record_of_a_started_pod_has_the_name_by_which_0_4_goes(w
     await starts(world, "p", revision(world, "Deployment", 1), wait_for=BOTH)
     await job(world, "Complete")
     complete = name_in_0_4("uid-web-1", ["etl/job/migrate=Complete"])
-    assert [key.name == complete for key in records(world)] == [False]
+    assert [record["spec"]["passed"] for record in records(world).values()] == [[], []]
     await database(world, is_ready=True)
-    assert [key.name == complete for key in records(world)] == [False, True]
+    assert [key.name == complete for key in records(world)] == [False, False, True]
 
 
 async def test_a_pod_that_is_adopted_while_it_waits_is_recorded_for_its_new_owner(world):
@@ -187,11 +184,11 @@ async def test_a_pod_that_is_adopted_while_it_waits_is_recorded_for_its_new_owne
 # ---- the revision had no replicas
 
 
-def scaled_to_zero(world, kind, template=OF_V2, replicas=0):
+def scaled_to_zero(world, kind, template=OF_V2):
     pod = revision(world, kind, 1, template)
     key = ObjectRef("ReplicaSet", "etl", "web-1")
     if kind == "Deployment":
-        world.api.put(key, merged(world.api.objects[key], {"spec": {"replicas": replicas}}))
+        world.api.put(key, merged(world.api.objects[key], {"spec": {"replicas": 0}}))
     create(world, ObjectRef(kind, "etl", "web"), {"spec": {"template": template}, "status": {"observedGeneration": 1}})
     return pod
 
@@ -219,24 +216,20 @@ async def test_a_revision_without_replicas_passes_the_job_if_both_have_existed_t
 
 
 @pytest.mark.parametrize(
-    "template, replicas, run, outcome",
-    [
-        (OF_V2, 0, "v2", "Failed"),
-        (OF_V2, 0, "v1", "Complete"),
-        (OF_V2, 0, "", "Complete"),
-        (WAITS, 0, "v2", "Complete"),
-        (OF_V2, 1, "v2", "Complete"),
-    ],
+    "template, run, outcome",
+    [(OF_V2, "v2", "Failed"), (OF_V2, "v1", "Complete"), (OF_V2, "", "Complete"), (WAITS, "v2", "Complete")],
 )
-async def test_it_takes_a_success_of_the_same_run_and_no_replicas(world, template, replicas, run, outcome):
+async def test_it_takes_a_success_of_the_same_run(world, template, run, outcome):
     await Replica(world).lead()
-    scaled_to_zero(world, "Deployment", template, replicas)
+    pod = scaled_to_zero(world, "Deployment", template)
     world.add_pod("other", owned_by("Job", "other"), run="v2")
     await job(world, "Complete", name="other", run="v2")
     await run_migration(world, run)
     await job(world, outcome, **{"run": run} if run else {})
     await world.wait(10)
-    assert records(world) == {}
+    await job(world, None)
+    assert not await starts(world, "p", pod, **{"run": "v2"} if template is OF_V2 else {})
+    assert outcomes(world) == [("migrate", "Failed")] * (outcome == "Failed")
 
 
 @pytest.mark.parametrize("allowed, is_recorded", [("etl", True), ("*", True), ("team-b", False)])

@@ -5,10 +5,11 @@ import pytest
 from konductor_core.controller.pods.waiting.wait_for.conditions import RETRY
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
 from konductor_core.values.identity import ObjectRef
+from konductor_core.work.schedules import BY_HAND, SCHEDULED
 from tests.controller.rules.gated import is_gated
 from tests.controller.rules.replica import Replica, _without_sockets
 from tests.controller.rules.waiting.revisions import NEW_IMAGE, SOON, create, owned_by, revision
-from tests.controller.rules.waiting.shop import job, starts
+from tests.controller.rules.waiting.shop import database, job, restart_controller, starts
 from tests.controller.rules.world import merged
 
 __all__ = ["_without_sockets"]
@@ -16,6 +17,7 @@ __all__ = ["_without_sockets"]
 pytestmark = pytest.mark.skipping_loop
 
 EXTRACTS = "job[stage=extract,team=data]"
+TONIGHT = "2027-01-14"
 LABELS = {"stage": "extract", "team": "data"}
 
 
@@ -114,3 +116,58 @@ async def test_a_change_of_nothing_but_the_field_starts_the_pod_and_is_never_rem
     assert not is_gated(world)
     world.api.put(db, before)
     assert not await starts(world, "replacement", replica, **waits)
+
+
+async def test_a_selector_leaves_out_the_pods_own_job_and_its_earlier_attempts(world):
+    await Replica(world).lead()
+    await night(world, "report-1", "Failed")
+    await night(world, "report-again", "Running")
+    assert not await starts(world, "p", owned_by("Job", "report-again"), wait_for=EXTRACTS, run=TONIGHT)
+    await night(world, "orders-1", "Complete")
+    assert not is_gated(world)
+
+
+async def night(world, name, *states, by_hand=False, **more):
+    """Make tonight's Job of the CronJob with which the name begins. In UTC, the next day has begun."""
+    cron_job = name.partition("-")[0]
+    spec = {"schedule": "0 21 * * *", "timeZone": "Pacific/Honolulu"}
+    create(world, ObjectRef("CronJob", "etl", cron_job), {"spec": spec})
+    annotations = {BY_HAND: "manual"} if by_hand else {SCHEDULED: f"{TONIGHT}T21:00:00-10:00"}
+    patch = merged(owned_by("CronJob", cron_job), {"metadata": {"annotations": annotations}})
+    await extract(world, name, *states, patch=patch, run="$(scheduled:%Y-%m-%d)", **more)
+
+
+@pytest.mark.parametrize("wait_for", [EXTRACTS, "job/orders-now"])
+async def test_a_job_made_by_hand_has_the_run_of_its_pods(world, wait_for):
+    await Replica(world).lead()
+    await night(world, "orders-now", "Complete", by_hand=True)
+    assert not await starts(world, "in-utc", wait_for=wait_for, run="2027-01-15")
+    assert await starts(world, wait_for=wait_for, run=TONIGHT)
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+@pytest.mark.parametrize(
+    "first, repeat, more, count, is_met",
+    [
+        (["Complete"], ["Complete"], {}, 2, False),
+        (["Complete", None], ["Complete"], {}, 2, False),
+        (["Complete"], ["Complete"], {"arrival_id": "second"}, 2, True),
+        (["Complete"], ["Running"], {}, 1, False),
+        (["Running"], ["Complete"], {}, 1, False),
+        (["Complete"], ["Failed"], {}, 1, False),
+        (["Complete"], ["Failed", None], {}, 1, True),
+        (["Complete", None], ["Running", None], {}, 1, False),
+        (["Failed"], ["Complete"], {}, 1, True),
+        (["Failed"], ["Complete", None], {}, 1, True),
+    ],
+    ids=str,
+)
+async def test_the_attempts_of_one_night_count_once(world, by_hand, *, first, repeat, more, count, is_met):
+    await Replica(world).lead()
+    await starts(world, wait_for=f"{EXTRACTS}:{count}, deployment/db", run=TONIGHT)
+    await night(world, "orders-1", *first)
+    await night(world, "orders-again", *repeat, by_hand=by_hand, **more)
+    await restart_controller(world)
+    await database(world, is_ready=True)
+    await world.wait(2 * RETRY)
+    assert is_gated(world) != is_met

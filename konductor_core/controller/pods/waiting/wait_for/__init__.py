@@ -1,1 +1,1 @@
-"""`konductor.io/wait-for`: `conditions` judges pods, `records` remembers passed Jobs, and `reports` says why."""
+"""`konductor.io/wait-for`: `conditions` judges pods, `outcomes` remembers Jobs, and `reports` says why pods wait."""

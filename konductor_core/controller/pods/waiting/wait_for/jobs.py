@@ -1,200 +1,304 @@
-"""The states of what `wait-for` names, with the Jobs that selectors name, and those that were deleted just now.
+"""All that one replica knows of Jobs: from its watches, from its reads of the API, and from stored outcomes.
 
-Helm deletes a hook before any read could find it complete. But the watch has shown its end, and that counts for the
-pods and revisions that are older than this end.
-
-A failed Job is deleted before its correction is created. A pod that does not need that very Job to exist would start in
-between, so the Job *lingers* for some seconds.
+A deleted Job stays here while its outcome is stored or about to be. Helm deletes a hook before any read could find it
+complete, but the watch has shown its end.
 """
 
 import asyncio
+import logging
 from collections import defaultdict
-from collections.abc import Container, Iterator, Sequence
-from dataclasses import replace
-from typing import Final, NamedTuple
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
+from dataclasses import dataclass, field, replace
+from math import inf
+from typing import Final, NamedTuple, cast
 
 from konductor_core.controller.objects.fact_reader import FactReader
-from konductor_core.controller.watches.view import GateSubject, View
-from konductor_core.gates.evaluate import reference_of
+from konductor_core.controller.watches.view import GateSubject, Pod, Table, View
 from konductor_core.gates.facts import Fact
-from konductor_core.gates.selections import NAMED, is_of_run
-from konductor_core.gates.wait_for import LINGERING, KnownJobs, deciding_fact, is_remembered
-from konductor_core.kube_client import KubernetesClient, Scope
-from konductor_core.models import Condition
-from konductor_core.pods.annotations import SCHEDULING_GATE
+from konductor_core.gates.selections import KnownJob
+from konductor_core.kube_client import Forbidden, KubernetesClient
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
-from konductor_core.values.selectors import is_selector, selects
+from konductor_core.values.selectors import is_selector
 from konductor_core.values.shapes import Json
 from konductor_core.work.arrivals.outcomes import REPLACEMENT_MS
+from konductor_core.work.conditions.jobs import SeenJob
+from konductor_core.work.conditions.outcomes import Outcome, certainty
+from konductor_core.work.conditions.records import WaitRecord
 
-__all__ = ["AwaitedJobs", "Waiter"]
+__all__ = ["JobEntry", "KnownJobs", "now"]
 
-SWEEP_INTERVAL: Final = 10.0
-"""Seconds between two checks of the deleted Jobs: far fewer than the ledger keeps their pods for."""
+log = logging.getLogger(__name__)
+
 KEPT: Final = 60.0
-"""Seconds for which a deleted Job is kept although no pod waits for it. A revision without pods may."""
+"""Seconds for which a deleted Job is kept without an outcome. Another watch may yet show its waiter."""
+FAILURE_KEPT: Final = 5.0
+"""Seconds after which the cause of a failure is read again. Redis may yet show that the Job was superseded."""
+_PAUSE: Final = REPLACEMENT_MS / SECOND
 
 
-class Waiter(NamedTuple):
-    """A pod, or a revision without pods. It has `passed` the earlier Jobs of some conditions."""
+class _Verified(NamedTuple):
+    """The `fact` that a Job's pods have shown, while the Job had this `status` and that many `stopped_pods`."""
 
-    namespace: str
-    run: str
-    created_ms: int
-    passed: Container[Condition] = ()
-
-
-class _Deleted(NamedTuple):
-    job: GateSubject
-    since: float
+    fact: Fact
+    status: Fact
+    stopped_pods: int
+    until: float
 
 
-class AwaitedJobs:
-    """Follows the Jobs that `facts` watches."""
+@dataclass(slots=True, eq=False)
+class JobEntry:
+    """One Job: as this replica has `seen` it before its deletion began, as it is `stored`, or both."""
 
-    def __init__(self, view: View, api: KubernetesClient, facts: FactReader) -> None:
+    seen: SeenJob | None = None
+    stored: Outcome | None = None
+    exists: bool = False
+    last_present: float = 0.0
+    run_and_work: tuple[str, str] | None = None
+    """Of a CronJob's Job, once that CronJob was read."""
+    verified: _Verified | None = None
+
+    @property
+    def job(self) -> KnownJob:
+        """The best report of the Job. It can be trusted only after `KnownJobs.verify`."""
+        if self.seen is None:
+            return cast("Outcome", self.stored).job
+        job, fact = self.seen.known, self.seen.known.fact
+        if self.verified and self.verified.status == fact:
+            fact = self.verified.fact
+        if self.run_and_work:
+            run, work = self.run_and_work
+            job = job._replace(fact=replace(fact, run=run), work=work)
+        elif fact is not job.fact:
+            job = job._replace(fact=fact)
+        # Another replica may have seen the Job's end, or a stopped pod that is gone by now.
+        if self.stored and (fact.spent or not self.exists) and certainty(self.stored.job) > certainty(job):
+            return self.stored.job
+        return job
+
+    @property
+    def seen_version(self) -> int:
+        """The last version that this replica has seen before the deletion. A stored one may be of another cluster."""
+        if self.seen is None or self.seen.known.fact.is_deleting:
+            return 0
+        return self.seen.known.version
+
+    @property
+    def is_recent(self) -> bool:
+        """True while the watch shows the Job, and for a pause after that."""
+        return self.exists or now() < self.last_present + _PAUSE
+
+
+@dataclass(slots=True)
+class _Namespace:
+    entries: dict[str, dict[str, JobEntry]] = field(default_factory=dict)
+    """By name and uid."""
+    verifying: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+class KnownJobs:
+    """Each function in `listeners` gets the namespace of a Job that has changed, and the Job."""
+
+    def __init__(
+        self, view: View, api: KubernetesClient, facts: FactReader, records: Table[ObjectRef, WaitRecord]
+    ) -> None:
         self._view = view
         self._api = api
         self._facts = facts
-        self._present: defaultdict[str, dict[str, GateSubject]] = defaultdict(dict)
-        """The watched Jobs, by namespace and name."""
-        self._deleted: defaultdict[str, dict[str, _Deleted]] = defaultdict(dict)
-        """The Jobs as they were before their deletion began, by namespace and uid, the latest last."""
+        self._namespaces: defaultdict[str, _Namespace] = defaultdict(_Namespace)
+        self.listeners: list[Callable[[str, KnownJob], None]] = [facts.job_changed]
         view.workloads.listeners.append(self._subject_changed)
+        view.pods.listeners.append(self._pod_changed)
+        records.listeners.append(self._record_changed)
 
-    async def run(self) -> None:
-        """Forget deleted Jobs until cancelled."""
+    def named(self, key: ObjectRef) -> Collection[JobEntry]:
+        """Return all attempts with one name."""
+        return self._namespaces[key.namespace].entries.get(key.name, {}).values()
+
+    def exists(self, namespace: str, job: KnownJob) -> bool:
+        """Tell if a Job is known to exist."""
+        entry = self._namespaces[namespace].entries.get(job.name, {}).get(job.uid)
+        return entry is not None and entry.exists
+
+    def note(self, seen: SeenJob, read_at: float = -inf) -> None:
+        """Take in a Job from a watch, or from a read that began at `read_at`. Either may overtake the other."""
+        namespace, job = seen.progress.namespace, seen.known
+        entry = self._entry(namespace, job)
+        earlier = entry.seen
+        if job.fact.is_deleting:
+            entry.seen = earlier or seen.unfinished()
+            self._note_deletion(entry)
+        # A read that nothing has overtaken is right even with a lower version, as after a restore of etcd.
+        elif earlier is None or job.version > entry.seen_version or entry.last_present < read_at:
+            entry.exists, entry.last_present = True, now()
+            if earlier is None or job.version != entry.seen_version:
+                entry.seen = seen
+        if earlier and earlier.known.labels != job.labels:
+            self._changed(namespace, earlier.known)
+        if entry.seen is not earlier:
+            self._changed(namespace, job)
+
+    async def matching(self, target: ObjectRef) -> list[JobEntry]:
+        """Return the Jobs of a name or a selector, and their other attempts. All have their run and work."""
         while True:
-            await asyncio.sleep(SWEEP_INTERVAL)
-            if self._deleted:
-                await self._sweep()
+            entries = list(self.named(target))
+            if is_selector(target.name) or any(entry.job.cron_job for entry in entries):
+                jobs = {entry: entry.job for entry in self._all(target.namespace)}
+                matches = [job for job in jobs.values() if job.matches(target.name)]
+                names, cron_jobs = {job.name for job in matches}, {job.cron_job for job in matches} - {""}
+                entries = [entry for entry, job in jobs.items() if job.name in names or job.cron_job in cron_jobs]
+            unresolved = [entry for entry in entries if entry.seen and entry.seen.schedule and not entry.run_and_work]
+            if not unresolved:
+                break
+            await self._resolve(target.namespace, unresolved)  # and look again, as more Jobs may come meanwhile
+        jobs = {entry: entry.job for entry in entries}
+        works = {name for job in jobs.values() if job.matches(target.name) for name in (job.name, job.work)}
+        return [entry for entry, job in jobs.items() if job.name in works or job.work in works]
 
-    def ended_runs(self, namespace: str) -> set[str]:
-        """Return the runs of which a Job of the namespace has ended."""
-        jobs = [*self._present.get(namespace, {}).values(), *self._deleted_in(namespace)]
-        return {job.fact.run for job in jobs if job.fact.ended_ms and job.fact.run}
+    async def verify(
+        self, namespace: str, entries: Collection[JobEntry], *, with_unfinished: bool = False
+    ) -> list[KnownJob]:
+        """Return the Jobs with the states that their pods show. The pods of one end are read only once.
 
-    async def read(self, conditions: Sequence[Condition], waiter: Waiter, *, fresh: bool) -> dict[Condition, Fact]:
-        """Return the fact that decides each condition, unless its object is missing."""
-        facts = {}
-        for condition in conditions:
-            target = reference_of(condition, waiter.namespace)
-            if is_remembered(condition) and self._facts.may_read(target, waiter.namespace):
-                known = await self._known(target, waiter, fresh=fresh)
-                fact = deciding_fact(condition, known, waiter.run, has_passed=condition in waiter.passed)
-            else:
-                read = await self._facts.read([target], waiter.namespace, fresh=fresh, may_lack_redis=True)
-                fact = read.get(target)
-            if fact:
-                facts[condition] = fact
-        return facts
+        `with_unfinished`, the completions of an unfinished Job are verified too. Raises `ApiError`.
+        """
+        began = now()
+        jobs, due = await self._sort_out(entries, began, with_unfinished=with_unfinished)
+        if due:
+            async with self._namespaces[namespace].verifying:
+                jobs, due = await self._sort_out(entries, began, with_unfinished=with_unfinished)
+                before = {entry: replace(entry) for entry in due}  # a Job may end while its pods are read
+                facts = await self._facts.of_jobs([seen for seen, _ in due.values()], may_lack_redis=True)
+                for (entry, (seen, stopped_pods)), fact in zip(due.items(), facts, strict=True):
+                    may_change = fact.is_unverified or ("Failed" in fact.states and entry.exists)
+                    until = now() + FAILURE_KEPT if may_change else inf
+                    is_news = entry.verified and entry.verified.fact != fact
+                    entry.verified = _Verified(fact, seen.known.fact, stopped_pods, until)
+                    jobs[entry] = replace(before[entry], verified=entry.verified).job
+                    if is_news:
+                        self._changed(namespace, seen.known)
+        return [jobs[entry] for entry in entries]
 
-    async def _known(self, target: ObjectRef, waiter: Waiter, *, fresh: bool) -> KnownJobs:
-        if not is_selector(target.name):
-            read = await self._facts.read([target], waiter.namespace, fresh=fresh, may_lack_redis=True)
-            present = {ref.name: job for ref, job in read.items()}
-        elif fresh or not self._facts.is_watched(target):
-            present = await self._list(target, waiter)
-        else:
-            present = await self._watched(target, waiter)
-        return KnownJobs(present, await self._ended_during_wait(target, waiter), await self._lingering(target, waiter))
+    async def cron_job(self, namespace: str, name: str) -> Json | None:
+        """Return a CronJob, or None if it is gone or may not be read."""
+        try:
+            return await self._api.get(ObjectRef("CronJob", namespace, name))
+        except Forbidden as error:
+            log.warning("%s, so a Job made by hand may lack its run: apply Konductor's ClusterRole", error)
+            return None
 
-    async def _list(self, selector: ObjectRef, waiter: Waiter) -> dict[str, Fact]:
-        def if_counted(body: Json) -> tuple[GateSubject, Json] | None:
-            job = GateSubject.of("Job", body)
-            return (job, body) if _names(selector, job, waiter) else None
+    def sweep(self, unrecorded: Container[ObjectRef]) -> None:
+        """Forget the deleted Jobs that have no outcome, unless they are `unrecorded` only so far."""
+        for namespace, known in tuple(self._namespaces.items()):
+            for name, attempts in tuple(known.entries.items()):
+                key = ObjectRef("Job", namespace, name)
+                watched = self._view.workloads.items.get(key)
+                for uid, entry in tuple(attempts.items()):
+                    if (watched and watched.uid == uid) or now() < entry.last_present + _PAUSE:
+                        continue
+                    if entry.exists:  # only a read has shown it, so no watch may ever report its deletion
+                        entry.exists = False
+                        self._changed(namespace, entry.job)
+                    elif now() > entry.last_present + KEPT and key not in unrecorded:
+                        self._forget(namespace, entry, keeps_outcome=True)
+            if not known.entries:
+                del self._namespaces[namespace]
 
-        listed, _ = await self._api.snapshot(Scope("Job", selector.namespace, selector.name[1:-1]), if_counted)
-        jobs = {}
-        for job, body in filter(None, listed):
-            jobs[job.key.name] = job.fact
-            if job.fact.spent:  # only its pods show if it was stopped or superseded
-                jobs[job.key.name] = await self._facts.of_workload("Job", body, may_lack_redis=True)
-        return jobs
+    async def _sort_out(
+        self, entries: Iterable[JobEntry], began: float, *, with_unfinished: bool
+    ) -> tuple[dict[JobEntry, KnownJob], dict[JobEntry, tuple[SeenJob, int]]]:
+        """Return the Jobs whose states are known, and the others with the number of their stopped pods."""
+        jobs, due = {}, {}
+        for entry in entries:
+            stopped_pods = await self._facts.stopped_pods(entry.seen.known.uid) if entry.seen else 0
+            if entry.seen and _needs_pods(entry.seen, stopped_pods, with_unfinished=with_unfinished):
+                last = entry.verified
+                is_same = last and last.status == entry.seen.known.fact and last.stopped_pods >= stopped_pods
+                if not (last and is_same and began < last.until):
+                    due[entry] = entry.seen, stopped_pods
+                    continue
+            jobs[entry] = entry.job
+        return jobs, due
 
-    async def _watched(self, selector: ObjectRef, waiter: Waiter) -> dict[str, Fact]:
-        watched = self._present.get(selector.namespace, {})
-        jobs = {name: job.fact for name, job in watched.items() if _names(selector, job, waiter)}
-        # The cause of a failure takes calls of the API, so it is read only for the Jobs that a message names.
-        failed = sorted(name for name, job in jobs.items() if "Failed" in job.states)[:NAMED]
-        ended = [
-            selector._replace(name=name) for name, job in jobs.items() if name in failed or "Complete" in job.states
-        ]
-        read = await self._facts.read(ended, waiter.namespace, fresh=False, may_lack_redis=True)
-        return jobs | {target.name: job for target, job in read.items()}
+    async def _resolve(self, namespace: str, entries: Collection[JobEntry]) -> None:
+        names = {entry.job.cron_job for entry in entries}
+        cron_jobs = {name: await self.cron_job(namespace, name) for name in sorted(names)}
+        others = [entry.seen.schedule for entry in self._all(namespace) if entry.seen and entry.seen.schedule]
+        for entry in entries:
+            if entry.stored:  # the CronJob may have changed since
+                entry.run_and_work = entry.stored.job.fact.run, entry.stored.job.work
+            elif entry.seen and entry.seen.schedule:
+                entry.run_and_work = entry.seen.schedule.run_and_work(cron_jobs.get(entry.job.cron_job), others)
 
-    async def _ended_during_wait(self, target: ObjectRef, waiter: Waiter) -> dict[str, Fact]:
-        """Return the last deleted Job of each name that has ended since the waiter was created."""
-        ended = {}
-        for job in [*self._deleted_in(target.namespace)]:
-            if job.fact.ended_ms < waiter.created_ms or not _names(target, job, waiter):
-                continue
-            is_known = not self._facts.lacks_pod_ends(job.uid)
-            ended[job.key.name] = await self._facts.of_deleted_job(job) if is_known else LINGERING
-        return ended
+    def _all(self, namespace: str) -> Iterator[JobEntry]:
+        for attempts in self._namespaces[namespace].entries.values():
+            yield from attempts.values()
 
-    async def _lingering(self, target: ObjectRef, waiter: Waiter) -> set[str]:
-        """Return the names of the Jobs without a success that the watch still shows, or has shown until just now."""
-        deleted = self._deleted.get(target.namespace, {}).values()
-        jobs = [job for job, since in deleted if _now() < since + REPLACEMENT_MS / SECOND]
-        jobs += [job for job in self._present.get(target.namespace, {}).values() if not job.fact.is_deleting]
-        named = [job for job in jobs if _names(target, job, waiter)]
-        return {job.key.name for job in named if "Complete" not in (await self._facts.of_deleted_job(job)).states}
+    def _entry(self, namespace: str, job: KnownJob) -> JobEntry:
+        attempts = self._namespaces[namespace].entries.setdefault(job.name, {})
+        if job.uid not in attempts:
+            attempts[job.uid] = JobEntry(last_present=now())
+        return attempts[job.uid]
 
-    def _deleted_in(self, namespace: str) -> Iterator[GateSubject]:
-        return (deleted.job for deleted in self._deleted.get(namespace, {}).values())
+    def _forget(self, namespace: str, entry: JobEntry, *, keeps_outcome: bool) -> None:
+        if entry.stored and keeps_outcome:
+            entry.seen = entry.verified = None
+            return
+        entries, job = self._namespaces[namespace].entries, entry.job
+        del entries[job.name][job.uid]
+        if not entries[job.name]:
+            del entries[job.name]
+
+    def _changed(self, namespace: str, job: KnownJob) -> None:
+        for listener in self.listeners:
+            listener(namespace, job)
+
+    def _note_deletion(self, entry: JobEntry) -> None:
+        if entry.exists:
+            entry.exists, entry.last_present = False, now()
 
     def _subject_changed(self, key: ObjectRef, before: GateSubject | None, after: GateSubject | None) -> None:
-        if key.kind != "Job":
+        if before and before.job and (after is None or after.uid != before.uid):
+            self._note_deletion(self._entry(key.namespace, before.job.known))
+            self._changed(key.namespace, before.job.known)
+        if after and after.job:
+            self.note(after.job)
+            self._entry(key.namespace, after.job.known).exists = not after.fact.is_deleting
+            self._changed(key.namespace, after.job.known)
+
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        pod = after or before
+        if pod is None or not pod.job_uid:
             return
-        if after:
-            self._present[key.namespace][key.name] = after
-        else:
-            del self._present[key.namespace][key.name]
-            if not self._present[key.namespace]:
-                del self._present[key.namespace]
-        # A Job that ends after its deletion has begun may count pods that the deletion has stopped.
-        if before is None or before.fact.is_deleting:
+        has_gone = before and not before.ended and (after is None or after.ended)
+        is_stopped = pod.attempt and pod.attempt.is_ended_by_konductor
+        entry = self._namespaces[key.namespace].entries.get(pod.job, {}).get(pod.job_uid)
+        if entry and (is_stopped or (has_gone and pod.wanted.acquires)):
+            if entry.verified and entry.verified.fact.is_unverified:
+                entry.verified = None
+            self._changed(key.namespace, entry.job)
+
+    def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
+        record = after or before
+        if record is None or record.outcome is None:
             return
-        if after is None or after.uid != before.uid or after.fact.is_deleting:
-            self._deleted[key.namespace][before.uid] = _Deleted(before, _now())
-
-    async def _sweep(self) -> None:
-        """Forget the Jobs that count for no gated pod. Note in the others if the ledger knows of a stopped pod."""
-        oldest = self._oldest_waits()
-        for namespace, deleted in tuple(self._deleted.items()):
-            for uid, (job, since) in tuple(deleted.items()):
-                waits = [target for target, created_ms in oldest[namespace].items() if created_ms <= job.fact.ended_ms]
-                is_awaited = any(_matches(target, job) for target in waits)
-                if is_awaited or _now() < since + KEPT:
-                    deleted[uid] = _Deleted(replace(job, fact=await self._facts.of_deleted_job(job)), since)
-                else:
-                    del deleted[uid]
-            if not deleted:
-                del self._deleted[namespace]
-
-    def _oldest_waits(self) -> defaultdict[str, dict[ObjectRef, int]]:
-        """Return the creation time of the oldest gated pod that waits for each object, by the object's namespace."""
-        oldest: defaultdict[str, dict[ObjectRef, int]] = defaultdict(dict)
-        for key, pod in self._view.pods.items.items():
-            for condition in pod.wanted.conditions if SCHEDULING_GATE in pod.gates else ():
-                target = reference_of(condition, key.namespace)
-                known = oldest[target.namespace]
-                known[target] = min(pod.created_ms, known.get(target, pod.created_ms))
-        return oldest
+        entry = self._entry(key.namespace, record.outcome.job)
+        entry.stored = record.outcome
+        if after is None and entry.seen:
+            entry.stored = None
+        elif after is None:
+            self._forget(key.namespace, entry, keeps_outcome=False)
+        if not entry.exists:
+            self._changed(key.namespace, record.outcome.job)
 
 
-def _matches(target: ObjectRef, job: GateSubject) -> bool:
-    return selects(target.name, job.labels) if is_selector(target.name) else target == job.key
+def _needs_pods(seen: SeenJob, stopped_pods: int, *, with_unfinished: bool) -> bool:
+    fact = seen.known.fact
+    if stopped_pods or "Failed" in fact.states:
+        return True
+    return seen.needs_pods and (fact.spent or (with_unfinished and fact.amount > 0))
 
 
-def _names(target: ObjectRef, job: GateSubject, waiter: Waiter) -> bool:
-    """Tell if a name or a selector stands for a Job of its namespace, for this waiter."""
-    if not _matches(target, job):
-        return False
-    return is_of_run(job.fact.run, waiter.run, is_selected=is_selector(target.name))
-
-
-def _now() -> float:
+def now() -> float:
+    """Return the time of the event loop."""
     return asyncio.get_running_loop().time()

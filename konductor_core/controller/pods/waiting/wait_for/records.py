@@ -1,144 +1,222 @@
-"""Reads and writes WaitRecords: which Jobs each revision has passed.
+"""Reads, writes and indexes WaitRecords. Every replica watches them."""
 
-A later revision of the same workload inherits a record if both have the same run or, without runs, if only a restart
-tells them apart. Every replica watches the records. A watch that lags can only delay a pod, because a record counts by
-the uid of its owner.
-"""
-
-from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Final, TypeVar
 
+from konductor_core.controller.observability.events import Notices
 from konductor_core.controller.watches.reflector import Reflector
-from konductor_core.controller.watches.view import Pod, Table
-from konductor_core.gates.wait_for import is_remembered
-from konductor_core.kube_client import Conflict, KubernetesClient, Scope
+from konductor_core.controller.watches.view import Namespace, Table
+from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing, Scope, api_version
 from konductor_core.models import Condition
-from konductor_core.models.wait_record import KIND, WORKLOAD_LABEL
+from konductor_core.models.wait_record import CONTENT_LABEL, JOB_LABEL, KIND, WORKLOAD_LABEL
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.conditions.records import WaitRecord, family_of, record_key, record_spec, spelling
-from konductor_core.work.conditions.revisions import API_VERSIONS, Revision, RevisionRef
+from konductor_core.values.kube_objects import KubeObject
+from konductor_core.values.shapes import Json
+from konductor_core.work.conditions.outcomes import Outcome, Proof, certainty
+from konductor_core.work.conditions.records import WaitRecord, family_of, outcome_key, record_key, record_spec
+from konductor_core.work.conditions.revisions import Revision
+from konductor_core.work.conditions.waiters import Waiter
 
-__all__ = ["Memory", "WaitRecords", "own_revision", "owner_reference"]
+__all__ = ["WaitRecords", "owner_reference", "report_refusal"]
 
+REFUSAL_KEPT: Final = 5.0
+"""Seconds for which one refusal stands for all of its namespace. Else each of a fan-in's Jobs would keep trying."""
 
-class Memory(NamedTuple):
-    """What the records mean for one pod. Without a `revision`, the pod has none, or that cannot be read.
-
-    If the memory `is_complete`, the pod needs none of its Jobs. Otherwise it does without those that are `passed`, as
-    long as they do not exist. Those `passed_by_others` count only for other revisions of its workload.
-    """
-
-    revision: Revision | None = None
-    is_complete: bool = False
-    passed: frozenset[Condition] = frozenset()
-    passed_by_others: frozenset[Condition] = frozenset()
+G = TypeVar("G")
 
 
 class WaitRecords:
-    """Keeps `table` current. Each function in `listeners` gets the `family_of` the owner of a new record."""
+    """Keeps `table` current. Each function in `listeners` gets the `family_of` the owner of a new record.
+
+    All methods that wait raise `ApiError`.
+    """
 
     def __init__(self, api: KubernetesClient) -> None:
         self._api = api
         self.table: Table[ObjectRef, WaitRecord] = Table()
-        self._families: defaultdict[ObjectRef, dict[ObjectRef, WaitRecord]] = defaultdict(dict)
+        self.outcome_counts: Counter[str] = Counter()
+        """The number of outcomes in each namespace that has any."""
+        self._namespaces: dict[str, dict[ObjectRef, WaitRecord]] = {}
+        self._families: dict[ObjectRef, dict[ObjectRef, WaitRecord]] = {}
+        self._witnesses: dict[str, dict[ObjectRef, WaitRecord]] = {}
+        self._runs: dict[str, dict[ObjectRef, WaitRecord]] = {}
+        """The proofs of each run."""
+        self._refusals: dict[str, ApiError] = {}
         self._reflector = Reflector(api, Scope(KIND), self.table, WaitRecord.of)
+        self.synced = self._reflector.synced
         self.listeners: list[Callable[[ObjectRef], None]] = []
         self.run = self._reflector.run
         self.table.listeners.append(self._record_changed)
 
-    async def recall(self, pod: Pod) -> Memory:
-        """Return what is recorded for a pod. Raises `ApiError`, also if the records cannot be read."""
-        conditions, run = [*filter(is_remembered, pod.wanted.conditions)], pod.wanted.run
-        if not conditions:
-            return Memory()
-        await self._await_list()
-        passed = self.passed_by(own_revision(pod), conditions, run)
-        revision = await self._read_revision(pod.revision) if pod.revision else None
-        if revision is None:
-            return Memory(passed=passed)
-        without_template = revision._replace(template=())  # a waiting pod keeps its memory
-        if record_key(revision, record_spec(conditions, pod.key.namespace, run), is_complete=True) in self.table.items:
-            return Memory(without_template, is_complete=True)
-        passed |= self.passed_by(revision, conditions, run)
-        recorded: set[Condition] = set()
-        for record in self._of_family(revision):
-            listed = _listed(record, conditions) - passed
-            earlier = await self._sibling(revision, record) if listed else None
-            if earlier is None:
-                continue
-            recorded |= listed
-            # A stored hash of the template would no longer match once an upgrade of Kubernetes has added a default.
-            if record.run == run and (run or earlier.template == revision.template):
-                passed |= listed
-        return Memory(without_template, passed=passed, passed_by_others=frozenset(recorded - passed))
+    async def await_list(self) -> None:
+        """Wait for the first list of the records, unless the API server refuses lists."""
+        if not self.synced.is_set():
+            await self._api.has_any(KIND)
+            await self.synced.wait()
 
-    def passed_by(self, revision: Revision, conditions: Collection[Condition], run: str) -> frozenset[Condition]:
-        """Return those of the conditions that the revision's own records list for a run."""
-        records = [record for record in self._of_family(revision) if record.belongs_to(revision) and record.run == run]
-        return frozenset(condition for record in records for condition in _listed(record, conditions))
+    def of_namespace(self, namespace: str) -> list[WaitRecord]:
+        """Return all records of a namespace."""
+        return list(self._namespaces.get(namespace, {}).values())
 
-    async def write(self, revision: Revision, conditions: Iterable[Condition], run: str, *, is_complete: bool) -> None:
-        """Record that a revision has passed these conditions. Raises `ApiError`."""
+    def of_family(self, revision: Revision) -> list[WaitRecord]:
+        """Return the records that may be those of a revision, of its workload, or of its other revisions."""
+        return list(self._families.get(family_of(revision.ref), {}).values())
+
+    def proofs_of(self, waiter: Waiter) -> list[Proof]:
+        """Return the proofs that were written for a waiter."""
+        records = self._witnesses.get(waiter.witness, {}).values()
+        return [record.proof for record in records if record.proof and record.belongs_to(waiter.owner)]
+
+    def runs_of(self, outcome: Outcome) -> set[str]:
+        """Return the runs of the proofs that cover an outcome."""
+        job_run = outcome.job.fact.run
+        runs = set()
+        for run in (job_run, "") if job_run else self._runs:
+            if any(record.proof and record.proof.covers(outcome) for record in self._runs.get(run, {}).values()):
+                runs.add(run)
+        return runs
+
+    async def write_complete(self, revision: Revision, conditions: Iterable[Condition], run: str) -> None:
+        """Record that a pod of a revision has met all its conditions."""
         spec = record_spec(conditions, revision.ref.namespace, run)
-        key, labels = record_key(revision, spec, is_complete=is_complete), {WORKLOAD_LABEL: revision.workload_uid}
+        key, labels = record_key(revision, spec, is_complete=True), {WORKLOAD_LABEL: revision.workload_uid}
         if key not in self.table.items:
             with suppress(Conflict):  # another pod of the revision, or another replica, was first
                 await self._api.create(key, {"spec": spec}, labels, owner=owner_reference(revision))
 
-    async def _await_list(self) -> None:
-        """Wait for the first list of the records. Raises `ApiError` if the API server refuses lists."""
-        if not self._reflector.synced.is_set():
-            await self._api.has_any(KIND)
-            await self._reflector.synced.wait()
+    async def write_proof(self, waiter: Waiter, proof: Proof) -> None:
+        """Add a proof to those of a waiter."""
+        spec = {"passed": [], "run": waiter.run, "proof": proof.stored()}
+        labels = {WORKLOAD_LABEL: waiter.owner.workload_uid, CONTENT_LABEL: "proof"}
+        await self._create(record_key(waiter.owner, spec, is_complete=False), spec, labels, waiter.owner)
 
-    async def _read_revision(self, named: RevisionRef) -> Revision | None:
-        """Return a pod's revision, or None if that was deleted. Another object may have its name by now."""
-        if named.ref.kind == "Job":
-            return Revision(named.ref, named.owner_uid, named.owner_uid)
-        body = await self._api.get(named.ref)
-        if body is None:
-            return None
-        revision = Revision.of(named.ref.kind, body)
-        return revision if named.owner_uid in {revision.uid, revision.workload_uid} else None
+    async def write_outcome(self, namespace: Namespace | None, outcome: Outcome) -> None:
+        """Store an outcome, or add to the stored one. Neither a better report of the Job nor a witness is lost."""
+        if namespace is None or namespace.ending:
+            return
+        key = outcome_key(namespace.key, outcome.job)
+        while True:
+            record = self.table.items.get(key)
+            if record is None:
+                spec = {"passed": [], "run": outcome.job.fact.run, "outcome": outcome.stored()}
+                labels = {CONTENT_LABEL: "outcome", JOB_LABEL: _label_value(outcome.job.name)}
+                # An outcome outlives its Job and has many waiters. But 0.5.0 takes an ownerless record for restored.
+                owner = Revision(ObjectRef("Namespace", "", namespace.key), namespace.uid, namespace.uid)
+                if await self._create(key, spec, labels, owner):
+                    return
+            elif await self._add_to(record, outcome):
+                return
 
-    async def _sibling(self, revision: Revision, record: WaitRecord) -> Revision | None:
-        """Return the owner of a record, if that is another revision of the same workload."""
-        if record.owner is None or revision.uid in {record.owner.owner_uid, revision.workload_uid}:
-            return None
-        if record.run and record.workload_uid == revision.workload_uid:  # with a run, no template is compared
-            return Revision(record.owner.ref, record.owner.owner_uid, record.workload_uid)
-        # The label is out of date if the workload has adopted the revision since, as after a restore.
-        owner = await self._read_revision(record.owner)
-        return owner if owner and owner.workload_uid == revision.workload_uid else None
+    async def delete(self, record: WaitRecord) -> bool:
+        """Delete a record unless it has changed. Return whether it is gone."""
+        if await self._api.delete(record.key, record.uid, version=record.version):
+            self.table.put_reply(record.key, None, earlier=record)
+        else:
+            await self._refresh(record.key)
+        return record.key not in self.table.items
 
-    def _of_family(self, revision: Revision) -> list[WaitRecord]:
-        return list(self._families.get(family_of(revision.ref), {}).values())
+    async def refresh_outcomes(self, namespace: str, job: str = "") -> None:
+        """Add the outcomes of a namespace, or those of one name, that the watch has yet to show."""
+        if self.synced.is_set():  # else records are refused, and none has been stored
+            labels = f"{JOB_LABEL}={_label_value(job)}" if job else f"{CONTENT_LABEL}=outcome"
+            await self._add_listed(Scope(KIND, namespace, labels))
+
+    async def refresh_proofs(self) -> None:
+        """Add the proofs that the watch has yet to show."""
+        await self._add_listed(Scope(KIND, labels=f"{CONTENT_LABEL}=proof"))
+
+    async def _add_listed(self, scope: Scope) -> None:
+        earlier = dict(self._namespaces.get(scope.namespace, {}) if scope.namespace else self.table.items)
+
+        def add(body: Json) -> None:
+            listed = KubeObject(body)
+            known = earlier.get(listed.ref(KIND))
+            if known is None or known.version != listed.version:
+                self.table.put_reply(listed.ref(KIND), WaitRecord.of(body), earlier=known)
+
+        await self._api.snapshot(scope, add)
+
+    async def _create(self, key: ObjectRef, spec: Json, labels: Mapping[str, str], owner: Revision) -> bool:
+        """Create a record, and put it into the table. Return False if it existed."""
+        if refusal := self._refusals.get(key.namespace):
+            raise refusal.with_traceback(None)
+        try:
+            # The CRD of 0.5.0 would drop the content without a word.
+            body = await self._api.create(key, {"spec": spec}, labels, owner=owner_reference(owner), is_strict=True)
+        except Conflict:
+            await self._refresh(key)
+            return False
+        except ApiError as error:
+            if not isinstance(error, ApiUnavailable):
+                self._refusals[key.namespace] = error
+                asyncio.get_running_loop().call_later(REFUSAL_KEPT, self._refusals.pop, key.namespace, None)
+            raise
+        self.table.put_reply(key, WaitRecord.of(body), earlier=None)
+        return True
+
+    async def _add_to(self, record: WaitRecord, outcome: Outcome) -> bool:
+        """Return False if the record has changed meanwhile."""
+        stored = record.outcome or outcome
+        merged = Outcome(max(stored.job, outcome.job, key=certainty), stored.witnesses | outcome.witnesses)
+        if record.outcome and not merged.adds_to(stored):
+            return True
+        labels = {**dict.fromkeys(stored.job.labels), **merged.job.labels}  # None removes a label that the Job has lost
+        patch = {"spec": {"outcome": {**merged.stored(), "labels": labels}}}
+        try:
+            body = await self._api.patch(record.key, patch, version=record.version)
+        except (Conflict, Missing):
+            await self._refresh(record.key)
+            return False
+        self.table.put_reply(record.key, WaitRecord.of(body), earlier=record)
+        return True
+
+    async def _refresh(self, key: ObjectRef) -> None:
+        earlier = self.table.items.get(key)
+        if body := await self._api.get(key):
+            self.table.put_reply(key, WaitRecord.of(body), earlier=earlier)
+        else:
+            self.table.put_reply(key, None, earlier=earlier)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
-        if before and before.owner:
-            family = family_of(before.owner.ref)
-            del self._families[family][key]
-            if not self._families[family]:
-                del self._families[family]
-        if after and after.owner:
-            family = family_of(after.owner.ref)
-            self._families[family][key] = after
+        for record, value in ((before, None), (after, after)):
+            if record is None:
+                continue
+            _index(self._namespaces, key.namespace, key, value)
+            if record.outcome:
+                self.outcome_counts += Counter({key.namespace: 1 if value else -1})
+            elif record.owner:
+                _index(self._families, family_of(record.owner.ref), key, value)
+            if record.proof:
+                _index(self._witnesses, record.proof.witness, key, value)
+                _index(self._runs, record.run, key, value)
+        if after and after.owner and not after.outcome:
             for listener in self.listeners:
-                listener(family)
+                listener(family_of(after.owner.ref))
 
 
-def own_revision(pod: Pod) -> Revision:
-    """Return a pod as the owner of its own records, which it is while it has no revision."""
-    return Revision(pod.key, pod.uid, pod.uid)
+def owner_reference(owner: Revision) -> dict[str, str]:
+    """Return the reference from a record to its owner. Without blockOwnerDeletion, it needs no right to the owner."""
+    return {"apiVersion": api_version(owner.ref.kind), "kind": owner.ref.kind, "name": owner.ref.name, "uid": owner.uid}
 
 
-def owner_reference(revision: Revision) -> dict[str, str]:
-    """Return the reference from a record to its revision. Without blockOwnerDeletion, it needs no right to that."""
-    kind = revision.ref.kind
-    return {"apiVersion": API_VERSIONS[kind], "kind": kind, "name": revision.ref.name, "uid": revision.uid}
+async def report_refusal(notices: Notices, waiter: Revision, error: ApiError) -> None:
+    """Warn a pod or a workload. Without records, a pod is judged by its Jobs alone, which never starts it early."""
+    who = "this pod or its replacement" if waiter.ref.kind == "Pod" else "a later pod"
+    message = f"{who} may need its Jobs again: {error}; apply Konductor's CRDs and ClusterRole, or raise the quota"
+    await notices.tell(waiter.ref, waiter.uid, "WaitNotRecorded", message)
 
 
-def _listed(record: WaitRecord, conditions: Iterable[Condition]) -> frozenset[Condition]:
-    return frozenset(each for each in conditions if spelling(each, record.key.namespace) in record.passed)
+def _index(index: dict[G, dict[ObjectRef, WaitRecord]], group: G, key: ObjectRef, record: WaitRecord | None) -> None:
+    if record:
+        index.setdefault(group, {})[key] = record
+        return
+    del index[group][key]
+    if not index[group]:
+        del index[group]
+
+
+def _label_value(job: str) -> str:
+    return job[:63].rstrip("-.")

@@ -1,4 +1,4 @@
-"""Gives each restored WaitRecord to the revision of its name.
+"""Gives each restored WaitRecord to the revision or workload of its name.
 
 Backup tools restore objects without their owners. A record counts only once it has an owner again, so that it ends with
 that revision, and passes no later installation.
@@ -16,8 +16,8 @@ from konductor_core.models.wait_record import WORKLOAD_LABEL
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.work.conditions.records import WaitRecord
-from konductor_core.work.conditions.revisions import API_VERSIONS, OF_WORKLOADS, Revision, template_of
+from konductor_core.work.conditions.records import WaitRecord, family_of
+from konductor_core.work.conditions.revisions import OF_WORKLOADS, REVISIONS, Revision, template_of
 
 __all__ = ["RestoredRecords"]
 
@@ -40,10 +40,11 @@ class RestoredRecords:
         view.pods.listeners.append(self._pod_changed)
 
     def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
-        if after and after.owner is None:
+        # An outcome counts through its proofs, so it needs no owner.
+        if after and after.owner is None and not after.outcome:
             self._ownerless.setdefault((key.namespace, after.revision_name), {}).setdefault(key, _now())
             self._queue.add(key)
-        elif before and before.owner is None:
+        elif before and before.owner is None and not before.outcome:
             place = key.namespace, before.revision_name
             del self._ownerless[place][key]
             if not self._ownerless[place]:
@@ -52,9 +53,10 @@ class RestoredRecords:
 
     def _pod_changed(self, key: ObjectRef, _before: Pod | None, after: Pod | None) -> None:
         if after and after.gates:
-            name = after.revision.ref.name if after.revision else key.name
-            for record in self._ownerless.get((key.namespace, name), ()):
-                self._queue.add(record)
+            revision = after.revision.ref if after.revision else key
+            for name in (revision.name, family_of(revision).name):
+                for record in self._ownerless.get((key.namespace, name), ()):
+                    self._queue.add(record)
 
     async def _adopt(self, key: ObjectRef) -> float | None:
         record = self._records.items.get(key)
@@ -74,7 +76,10 @@ class RestoredRecords:
 
     async def _find_revision(self, record: WaitRecord) -> Revision | None:
         # A Job that is deleted without its dependents leaves its record, and the next Job of that name is new work.
-        for kind in OF_WORKLOADS if record.was_owned_here else API_VERSIONS:
+        kinds: tuple[str, ...] = OF_WORKLOADS if record.was_owned_here else REVISIONS
+        if record.proof:
+            kinds = () if record.was_owned_here else (record.proof.kind,)
+        for kind in kinds:
             body = await self._api.get(ObjectRef(kind, record.key.namespace, record.revision_name))
             if body and not KubeObject(body).is_deleting and Annotation.WAIT_FOR in template_of(kind, body).annotations:
                 return Revision.of(kind, body)

@@ -1,0 +1,107 @@
+"""What the WaitRecords mean for one pod.
+
+A revision inherits the records of its workload, and of the workload's other revisions, if both have the same run or,
+without runs, if only a restart tells them apart. A watch that lags can only delay a pod, because a record counts by the
+uid of its owner.
+"""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
+from konductor_core.controller.watches.view import Pod
+from konductor_core.gates.wait_for import is_remembered
+from konductor_core.kube_client import KubernetesClient
+from konductor_core.models import Condition
+from konductor_core.work.conditions.outcomes import Proof
+from konductor_core.work.conditions.records import WaitRecord, record_key, record_spec, spelling
+from konductor_core.work.conditions.revisions import Revision, RevisionRef
+
+__all__ = ["Memories", "Memory", "own_revision"]
+
+
+class Memory(NamedTuple):
+    """Without a `revision`, the pod has none, or that cannot be read.
+
+    If the memory `is_complete`, the pod needs none of its Jobs. Otherwise it does without those that are `passed`, as
+    long as they do not exist. Those `passed_by_others` count only for other revisions of its workload. The `proofs` say
+    which outcomes count for the pod.
+    """
+
+    revision: Revision | None = None
+    is_complete: bool = False
+    passed: frozenset[Condition] = frozenset()
+    passed_by_others: frozenset[Condition] = frozenset()
+    proofs: tuple[Proof, ...] = ()
+
+
+class Memories:
+    """Reads the revisions that decide which records count."""
+
+    def __init__(self, api: KubernetesClient, records: WaitRecords) -> None:
+        self._api = api
+        self._records = records
+
+    async def recall(self, pod: Pod) -> Memory:
+        """Return what is recorded for a pod. Raises `ApiError`, also if the records cannot be read."""
+        conditions, run = [*filter(is_remembered, pod.wanted.conditions)], pod.wanted.run
+        if not conditions:
+            return Memory()
+        await self._records.await_list()
+        spec = record_spec(conditions, pod.key.namespace, run)
+        revision = await self._read_revision(pod.revision) if pod.revision else None
+        without_template = revision._replace(template=()) if revision else None  # a waiting pod keeps its memory
+        if revision and record_key(revision, spec, is_complete=True) in self._records.table.items:
+            return Memory(without_template, is_complete=True)
+        passed: set[Condition] = set()
+        recorded: set[Condition] = set()
+        proofs = []
+        for heir in filter(None, (own_revision(pod), revision)):
+            for record in self._records.of_family(heir):
+                listed = _listed(record, conditions)
+                owner = await self._relative(heir, record) if listed or (record.proof and record.run == run) else None
+                if owner is None:
+                    continue
+                if owner is not heir:
+                    recorded |= listed
+                # A stored hash of the template would no longer match once an upgrade of Kubernetes has added a default.
+                if record.run == run and (run or owner.template == heir.template):
+                    passed |= listed
+                    proofs += [record.proof] if record.proof else []
+        return Memory(
+            without_template,
+            passed=frozenset(passed),
+            passed_by_others=frozenset(recorded - passed),
+            proofs=tuple(proofs),
+        )
+
+    async def _read_revision(self, named: RevisionRef) -> Revision | None:
+        """Return a pod's revision, or None if that was deleted. Another object may have its name by now."""
+        if named.ref.kind == "Job":
+            return Revision(named.ref, named.owner_uid, named.owner_uid)
+        body = await self._api.get(named.ref)
+        if body is None:
+            return None
+        revision = Revision.of(named.ref.kind, body)
+        return revision if named.owner_uid in {revision.uid, revision.workload_uid} else None
+
+    async def _relative(self, revision: Revision, record: WaitRecord) -> Revision | None:
+        """Return the owner of a record, if that is the revision, its workload, or another revision of the workload."""
+        if record.belongs_to(revision):
+            return revision
+        if record.owner is None or revision.uid == revision.workload_uid:
+            return None
+        if record.run and record.workload_uid == revision.workload_uid:  # with a run, no template is compared
+            return Revision(record.owner.ref, record.owner.owner_uid, record.workload_uid)
+        # The label is out of date if the workload has adopted the revision since, as after a restore.
+        owner = await self._read_revision(record.owner)
+        return owner if owner and owner.workload_uid == revision.workload_uid else None
+
+
+def own_revision(pod: Pod) -> Revision:
+    """Return a pod as the owner of its own records, which it is while it has no revision."""
+    return Revision(pod.key, pod.uid, pod.uid)
+
+
+def _listed(record: WaitRecord, conditions: Iterable[Condition]) -> frozenset[Condition]:
+    return frozenset(each for each in conditions if spelling(each, record.key.namespace) in record.passed)

@@ -1,0 +1,114 @@
+"""Deletes the proofs and outcomes that no waiter needs. Kubernetes deletes the proofs of deleted workloads."""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final
+
+from konductor_core.controller.observability.clock import wall_clock_ms
+from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
+from konductor_core.controller.watches.view import Pod, View
+from konductor_core.controller.work_queue import WorkQueue
+from konductor_core.kube_client import ApiUnavailable, KubernetesClient
+from konductor_core.models.gate import REPLICATED
+from konductor_core.pods.annotations import SCHEDULING_GATE
+from konductor_core.values.durations import HOUR, SECOND
+from konductor_core.values.identity import ObjectRef
+from konductor_core.work.conditions.outcomes import needed_outcomes
+from konductor_core.work.conditions.records import WaitRecord, witness_of
+from konductor_core.work.conditions.revisions import RevisionRef
+from konductor_core.work.conditions.waiters import Template
+
+__all__ = ["NeedlessRecords"]
+
+DELAY: Final = 10.0
+"""Seconds between a change and the search, so that one search serves many changes."""
+BATCH: Final = 500
+"""The most outcomes that one search deletes."""
+KEPT_RUNS: Final = 10
+"""The latest runs of a workload that keep their proofs. Helm can roll back to as many releases by default."""
+RESTORE_MS: Final = HOUR
+"""The time for which a restored outcome waits for its proof to be restored too."""
+
+
+class NeedlessRecords:
+    """Its queue has the namespaces in which a record may have become needless."""
+
+    def __init__(self, view: View, api: KubernetesClient, jobs: KnownJobs, records: WaitRecords) -> None:
+        self._view = view
+        self._api = api
+        self._jobs = jobs
+        self._records = records
+        self._queue: WorkQueue[str] = WorkQueue(self._search, workers=2, outages=(ApiUnavailable,))
+        self.run = self._queue.run
+        records.table.listeners.append(self._record_changed)
+        view.pods.listeners.append(self._pod_changed)
+
+    def _record_changed(self, key: ObjectRef, before: WaitRecord | None, after: WaitRecord | None) -> None:
+        self._queue.add(key.namespace, DELAY)
+        if before and before.proof and after is None:  # its Jobs may be in any namespace
+            for namespace in self._records.outcome_counts:
+                self._queue.add(namespace, DELAY)
+
+    def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
+        if before and after and before.wanted.conditions and _is_waiting(before) and not _is_waiting(after):
+            self._queue.add(key.namespace, DELAY)
+
+    async def _search(self, namespace: str) -> float | None:
+        await self._delete_proofs(self._records.of_namespace(namespace))
+        if self._needless_outcomes(namespace):
+            await self._records.refresh_proofs()  # the watch may lag behind the proof of a new waiter
+        # The oldest first: without its newer attempt, an earlier success would count again.
+        for record in self._needless_outcomes(namespace)[:BATCH]:
+            if record.owner is None and (left_ms := record.created_ms + RESTORE_MS - wall_clock_ms()) > 0:
+                return left_ms / SECOND
+            if not await self._records.delete(record):
+                return DELAY
+        self._queue.forget(namespace)
+        return None
+
+    def _needless_outcomes(self, namespace: str) -> list[WaitRecord]:
+        stored = [(record, record.outcome) for record in self._records.of_namespace(namespace) if record.outcome]
+        stored.sort(key=lambda pair: pair[1].job.order)
+        outcomes = [
+            outcome._replace(job=outcome.job._replace(is_deleted=not self._jobs.exists(namespace, outcome.job)))
+            for _, outcome in stored
+        ]
+        needed = needed_outcomes(outcomes, self._records.runs_of)
+        return [record for record, outcome in stored if outcome.job.uid not in needed]
+
+    async def _delete_proofs(self, records: list[WaitRecord]) -> None:
+        started = {witness_of(record.key) for record in records if record.passed}
+        of_workloads: defaultdict[RevisionRef, list[WaitRecord]] = defaultdict(list)
+        for record in records:
+            if record.proof is None:
+                continue
+            # A workload that is deleted without its dependents leaves its proof, which must pass no reinstall.
+            is_orphan = record.owner is None and record.was_owned_here
+            if is_orphan or record.proof.witness in started or self._has_stopped_waiting(record.owner):
+                await self._records.delete(record)
+            elif record.owner and record.owner.ref.kind in REPLICATED:
+                of_workloads[record.owner].append(record)
+        for workload, proofs in of_workloads.items():
+            await self._delete_old_runs(workload.ref, proofs)
+
+    def _has_stopped_waiting(self, owner: RevisionRef | None) -> bool:
+        pod = self._view.pod(owner.ref) if owner else None
+        return owner is not None and pod is not None and pod.uid == owner.owner_uid and not _is_waiting(pod)
+
+    async def _delete_old_runs(self, workload: ObjectRef, proofs: Iterable[WaitRecord]) -> None:
+        newest_first = sorted(proofs, key=lambda record: record.created_ms, reverse=True)
+        old_runs = set([*dict.fromkeys(record.run for record in newest_first)][KEPT_RUNS:])
+        if not old_runs:
+            return
+        body = await self._api.get(workload)
+        template = Template.of(workload.kind, body) if body else None
+        if template and (waiter := template.waiter()):
+            old_runs.discard(waiter.run)  # the workload may have been rolled back
+        for record in newest_first:
+            if record.run in old_runs:
+                await self._records.delete(record)
+
+
+def _is_waiting(pod: Pod) -> bool:
+    return SCHEDULING_GATE in pod.gates and not pod.ended
