@@ -78,6 +78,12 @@ class WaitRecord(NamedTuple):
         """The name of the revision that it was written for."""
         return self.key.name.rpartition("-")[0]
 
+    @property
+    def revision(self) -> Revision:
+        """Its owner, as far as the record itself shows that. Without an owner, the uid is empty."""
+        owner = self.owner or RevisionRef(self.key, "")
+        return Revision(owner.ref, owner.owner_uid, self.workload_uid)
+
     def belongs_to(self, revision: Revision) -> bool:
         """Tell if it is the record of a revision."""
         if self.owner is None or self.owner.owner_uid != revision.uid:

@@ -20,6 +20,7 @@ OF_WORKLOADS: Final = ("ReplicaSet", "ControllerRevision")
 """The kinds whose names are the name of their workload and a hash of their template."""
 
 _REVISION_HASH: Final = "controller-revision-hash"
+_NUMBER: Final = "deployment.kubernetes.io/revision"
 _TEMPLATE_HASH: Final = "pod-template-hash"
 _RESTART_ANNOTATIONS: Final = frozenset(
     {"kubectl.kubernetes.io/restartedAt", "reloader.stakater.com/last-reloaded-from"}
@@ -57,13 +58,15 @@ def revision_of(pod: KubePod) -> RevisionRef | None:
 class Revision(NamedTuple):
     """A revision. Its `template` lacks what a restart changes.
 
-    `workload_uid` is that of its Deployment, StatefulSet or DaemonSet, or else its own.
+    `workload_uid` is that of its Deployment, StatefulSet or DaemonSet, or else its own. `number` is its place in the
+    history of that workload, or 0.
     """
 
     ref: ObjectRef
     uid: str
     workload_uid: str
     template: tuple[Json, ...] = ()
+    number: int = 0
 
     @classmethod
     def of(cls, kind: str, body: Json) -> Revision:
@@ -78,7 +81,18 @@ class Revision(NamedTuple):
         init_containers = [*map(_without_reloader, template.init_containers)]
         spec = {**template.spec, "containers": containers, "initContainers": init_containers}
         workload_uid = revision.controller.get("uid", revision.uid)
-        return cls(revision.ref(kind), revision.uid, workload_uid, (labels, annotations, spec))
+        text = str(revision.annotations.get(_NUMBER) if kind == "ReplicaSet" else body.get("revision"))
+        number = int(text) if text.isdecimal() else 0
+        return cls(revision.ref(kind), revision.uid, workload_uid, (labels, annotations, spec), number)
+
+    def follows_other_template(self, other: Revision) -> bool:
+        """Tell if `other` is the revision just before this one, and differs from it by more than a restart."""
+        is_previous = other.workload_uid == self.workload_uid and 0 < other.number == self.number - 1
+        return is_previous and other.template != self.template
+
+    def without_template(self) -> Revision:
+        """Return only what identifies the revision, for keeping it in memory."""
+        return Revision(self.ref, self.uid, self.workload_uid)
 
 
 def template_of(kind: str, body: Json) -> KubePod:

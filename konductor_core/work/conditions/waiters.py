@@ -95,7 +95,7 @@ class Template(NamedTuple):
             return None
         scheduled = scheduled_time(owner.metadata, None) if kind == "Job" else "it has no schedule"
         variables = Variables(pod.labels, pod.annotations, scheduled)
-        return cls(Revision.of(kind, body)._replace(template=()), owner.created_ms, variables)
+        return cls(Revision.of(kind, body).without_template(), owner.created_ms, variables)
 
     def waiter(self) -> Waiter | None:
         """Return what its pods will wait for. None if only the pods know their run."""

@@ -334,3 +334,45 @@ async def test_a_refused_read_is_reported_and_tried_again(world, refused):
     world.api.refusals.clear()
     await world.wait(RETRY + LONGEST_PAUSE + SOON)
     assert not is_gated(world)
+
+
+# ---- rollbacks
+
+
+def numbered(world, kind, name, number, change=None):
+    pod = revision(world, kind, name, merged(WAITS, change or {}))
+    key = ObjectRef("ReplicaSet" if kind == "Deployment" else "ControllerRevision", "etl", f"web-{name}")
+    mark = {"metadata": {"annotations": {"deployment.kubernetes.io/revision": str(number)}}}
+    world.api.put(key, merged(world.api.objects[key], mark if kind == "Deployment" else {"revision": number}))
+    create(
+        world, ObjectRef(kind, "etl", "web"), {"spec": {"template": WAITS}, "status": {"observedGeneration": number}}
+    )
+    return pod
+
+
+@pytest.mark.parametrize("kind", WORKLOADS)
+@pytest.mark.parametrize("has_started", [False, True])
+@pytest.mark.parametrize("before", ["another template", "the same template", "a pruned revision"])
+async def test_a_rollback_starts_although_it_keeps_the_mark_of_a_restart(world, kind, has_started, before):
+    await Replica(world).lead()
+    await starts(world, "first", numbered(world, kind, 1, 1), wait_for="job/migrate" if has_started else BOTH)
+    await job(world, "Complete")
+    await job(world, None, "Failed", uid="second")
+    numbered(world, kind, 2, 2, NEW_IMAGE)
+    if before != "a pruned revision":
+        numbered(world, kind, 3, 3, merged(NEW_IMAGE, RESTARTED) if before == "another template" else None)
+    is_rollback = has_started and before == "another template"
+    assert await starts(world, "p", numbered(world, kind, 4, 4, RESTARTED)) == is_rollback
+
+
+@pytest.mark.parametrize("kind", WORKLOADS)
+async def test_a_waiting_restart_starts_when_the_workload_is_rolled_back_to_it(world, kind):
+    await Replica(world).lead()
+    await job(world, "Complete")
+    assert await starts(world, "first", numbered(world, kind, 1, 1))
+    await job(world, None, "Failed", uid="second")
+    assert not await starts(world, "p", numbered(world, kind, 2, 2, RESTARTED))
+    numbered(world, kind, 3, 3, NEW_IMAGE)
+    numbered(world, kind, 2, 4, RESTARTED)
+    await world.wait(SOON)
+    assert not is_gated(world)

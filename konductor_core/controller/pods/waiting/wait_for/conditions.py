@@ -26,6 +26,7 @@ from konductor_core.controller.pods.waiting.wait_for.templates import Templates
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.gates.wait_for import Standing, is_remembered, unmet_conditions
 from konductor_core.kube_client import ApiError, ApiUnavailable
+from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import is_in_redis
 from konductor_core.pods.annotations import Annotation
 from konductor_core.supervision.condition_keys import resolve_and_create_keys
@@ -165,7 +166,9 @@ class PodConditions:
         if unmet is None or self._followed.get(pod.key) is not followed:  # the pod may have been deleted meanwhile
             return unmet
         if unmet:
-            self._facts.watch(pod.key, _targets(pod))
+            # A change of its workload can turn a restart into a rollback.
+            workloads = [pod.key._replace(kind=kind) for kind in REPLICATED if followed.memory.is_restart]
+            self._facts.watch(pod.key, [*_targets(pod), *workloads])
             self._record_jobs(pod, followed)
             await self._reports.tell(pod, unmet)
         else:

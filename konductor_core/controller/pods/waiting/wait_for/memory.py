@@ -5,14 +5,15 @@ without runs, if only a restart tells them apart. A watch that lags can only del
 uid of its owner.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
 from konductor_core.controller.watches.view import Pod
 from konductor_core.gates.wait_for import is_remembered
-from konductor_core.kube_client import KubernetesClient
+from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models import Condition
+from konductor_core.values.shapes import Json
 from konductor_core.work.conditions.outcomes import Proof
 from konductor_core.work.conditions.records import WaitRecord, record_key, record_spec, spelling
 from konductor_core.work.conditions.revisions import Revision, RevisionRef
@@ -25,7 +26,7 @@ class Memory(NamedTuple):
 
     If the memory `is_complete`, the pod needs none of its Jobs. Otherwise it does without those that are `passed`, as
     long as they do not exist. Those `passed_by_others` count only for other revisions of its workload. The `proofs` say
-    which outcomes count for the pod.
+    which outcomes count for the pod. It `is_restart` if a revision with the same template has started a pod.
     """
 
     revision: Revision | None = None
@@ -33,6 +34,7 @@ class Memory(NamedTuple):
     passed: frozenset[Condition] = frozenset()
     passed_by_others: frozenset[Condition] = frozenset()
     proofs: tuple[Proof, ...] = ()
+    is_restart: bool = False
 
 
 class Memories:
@@ -50,13 +52,39 @@ class Memories:
         await self._records.await_list()
         spec = record_spec(conditions, pod.key.namespace, run)
         revision = await self._read_revision(pod.revision) if pod.revision else None
-        without_template = revision._replace(template=()) if revision else None  # a waiting pod keeps its memory
-        if revision and record_key(revision, spec, is_complete=True) in self._records.table.items:
-            return Memory(without_template, is_complete=True)
+        if revision is None:
+            return await self._inherit([own_revision(pod)], conditions, run)
+        kept = revision.without_template()
+        if record_key(revision, spec, is_complete=True) in self._records.table.items:
+            return Memory(kept, is_complete=True)
+        # Helm's rollback keeps the mark of a restart, so Kubernetes makes a new revision for the old template.
+        has_started_twin = await self._has_started_twin(revision, spec)
+        if has_started_twin and await self._follows_other_template(revision):
+            return Memory(kept, is_complete=True)
+        memory = await self._inherit([own_revision(pod), revision], conditions, run)
+        return memory._replace(revision=kept, is_restart=has_started_twin)
+
+    async def _has_started_twin(self, revision: Revision, spec: Json) -> bool:
+        """Tell if a revision that differs only by a restart has started a pod with the same conditions and run."""
+        for record in self._records.of_family(revision) if revision.number else ():
+            if record.owner and record.key == record_key(record.revision, spec, is_complete=True):
+                twin = await self._read_revision(record.owner)
+                if twin and (twin.workload_uid, twin.template) == (revision.workload_uid, revision.template):
+                    return True
+        return False
+
+    async def _follows_other_template(self, revision: Revision) -> bool:
+        kind, namespace = revision.ref.kind, revision.ref.namespace
+        found, _ = await self._api.snapshot(
+            Scope(kind, namespace), lambda body: revision.follows_other_template(Revision.of(kind, body))
+        )
+        return any(found)
+
+    async def _inherit(self, heirs: Iterable[Revision], conditions: Collection[Condition], run: str) -> Memory:
         passed: set[Condition] = set()
         recorded: set[Condition] = set()
         proofs = []
-        for heir in filter(None, (own_revision(pod), revision)):
+        for heir in heirs:
             for record in self._records.of_family(heir):
                 listed = _listed(record, conditions)
                 owner = await self._relative(heir, record) if listed or (record.proof and record.run == run) else None
@@ -69,7 +97,6 @@ class Memories:
                     passed |= listed
                     proofs += [record.proof] if record.proof else []
         return Memory(
-            without_template,
             passed=frozenset(passed),
             passed_by_others=frozenset(recorded - passed),
             proofs=tuple(proofs),
@@ -92,7 +119,7 @@ class Memories:
         if record.owner is None or revision.uid == revision.workload_uid:
             return None
         if record.run and record.workload_uid == revision.workload_uid:  # with a run, no template is compared
-            return Revision(record.owner.ref, record.owner.owner_uid, record.workload_uid)
+            return record.revision
         # The label is out of date if the workload has adopted the revision since, as after a restore.
         owner = await self._read_revision(record.owner)
         return owner if owner and owner.workload_uid == revision.workload_uid else None
