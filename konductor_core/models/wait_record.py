@@ -10,12 +10,14 @@ from typing import Any, Final
 
 from konductor_core.values.identity import GROUP, VERSION
 
-__all__ = ["CONTENT_LABEL", "JOB_LABEL", "KIND", "PLURAL", "WORKLOAD_LABEL", "crd"]
+__all__ = ["CONTENT_LABEL", "HOME_ANNOTATION", "JOB_LABEL", "KIND", "PLURAL", "WORKLOAD_LABEL", "crd"]
 
 KIND: Final = "WaitRecord"
 PLURAL: Final = "waitrecords"
 WORKLOAD_LABEL: Final = f"{GROUP}/workload-uid"
 """Label of a record: the uid of the workload that its revision belongs to."""
+HOME_ANNOTATION: Final = f"{GROUP}/written-in"
+"""Annotation of a record: the namespace for which its conditions are spelled. A restore may put it into another."""
 CONTENT_LABEL: Final = f"{GROUP}/record"
 """Label of a record: `outcome` or `proof`, if it has one of those."""
 JOB_LABEL: Final = f"{GROUP}/outcome-of"

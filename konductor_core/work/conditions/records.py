@@ -6,7 +6,7 @@ restored, or 0.5.0 has written it. A record with an outcome or a proof lists non
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
@@ -14,7 +14,7 @@ from konductor_core.gates.evaluate import reference_of
 from konductor_core.gates.selections import KnownJob
 from konductor_core.gates.wait_for import is_remembered
 from konductor_core.models import Condition
-from konductor_core.models.wait_record import KIND, WORKLOAD_LABEL
+from konductor_core.models.wait_record import HOME_ANNOTATION, KIND, WORKLOAD_LABEL
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
@@ -44,6 +44,7 @@ class WaitRecord(NamedTuple):
     owner: RevisionRef | None
     workload_uid: str
     was_owned_here: bool
+    home: str
     uid: str
     created_ms: int
     outcome: Outcome | None
@@ -67,6 +68,7 @@ class WaitRecord(NamedTuple):
             workload_uid=record.labels.get(WORKLOAD_LABEL, ""),
             # A backup tool may restore the field managers, but those keep their times.
             was_owned_here=any(moment_ms(each.get("time")) + _ADMISSION_MS >= record.created_ms for each in writes),
+            home=record.annotations.get(HOME_ANNOTATION, ""),
             uid=record.uid,
             created_ms=record.created_ms,
             outcome=Outcome.of(outcome, run) if outcome else None,
@@ -83,6 +85,27 @@ class WaitRecord(NamedTuple):
         """Its owner, as far as the record itself shows that. Without an owner, the uid is empty."""
         owner = self.owner or RevisionRef(self.key, "")
         return Revision(owner.ref, owner.owner_uid, self.workload_uid)
+
+    def listed(self, conditions: Iterable[Condition]) -> frozenset[Condition]:
+        """Return those of a pod's conditions that the record lists."""
+        home = self.home or self.key.namespace
+        return frozenset(condition for condition in conditions if spelling(condition, home) in self.passed)
+
+    def listed_elsewhere(self, conditions: Collection[Condition]) -> frozenset[Condition]:
+        """Return the local conditions that a restored record of 0.4.0 or 0.5.0 lists under a former namespace.
+
+        Such a record has no `home`. The result holds only if it was written for these very conditions: an entry that
+        none of their namespaces explains must then have been a local one.
+        """
+        spec = {"passed": sorted(self.passed), "run": self.run}
+        own_names = (record_key(self.revision, spec, is_complete=is_complete) for is_complete in (True, False))
+        if self.home or not self.passed or self.key in own_names:  # the name of a restored record hashes another uid
+            return frozenset()
+        entries = self.passed - {spelling(condition, self.key.namespace) for condition in conditions}
+        homes = {entry.partition("/")[0] for entry in entries}
+        if len(homes) != 1:
+            return frozenset()
+        return self._replace(home=homes.pop(), passed=entries).listed(conditions)
 
     def belongs_to(self, revision: Revision) -> bool:
         """Tell if it is the record of a revision."""

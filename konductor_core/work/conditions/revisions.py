@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject, KubePod
 from konductor_core.values.shapes import mapping
@@ -67,6 +68,7 @@ class Revision(NamedTuple):
     workload_uid: str
     template: tuple[Json, ...] = ()
     number: int = 0
+    wait_for: str = ""
 
     @classmethod
     def of(cls, kind: str, body: Json) -> Revision:
@@ -81,9 +83,10 @@ class Revision(NamedTuple):
         init_containers = [*map(_without_reloader, template.init_containers)]
         spec = {**template.spec, "containers": containers, "initContainers": init_containers}
         workload_uid = revision.controller.get("uid", revision.uid)
+        wait_for = annotations.get(Annotation.WAIT_FOR, "")
         text = str(revision.annotations.get(_NUMBER) if kind == "ReplicaSet" else body.get("revision"))
         number = int(text) if text.isdecimal() else 0
-        return cls(revision.ref(kind), revision.uid, workload_uid, (labels, annotations, spec), number)
+        return cls(revision.ref(kind), revision.uid, workload_uid, (labels, annotations, spec), number, wait_for)
 
     def follows_other_template(self, other: Revision) -> bool:
         """Tell if `other` is the revision just before this one, and differs from it by more than a restart."""

@@ -250,10 +250,10 @@ async def test_a_revision_without_replicas_passes_the_job_of_a_namespace_that_al
 # ---- restores
 
 
-def restore_record(world, **metadata):
+def restore_record(world, passed=("etl/job/migrate=Complete",), **metadata):
     key = ObjectRef("WaitRecord", "etl", name_in_0_4("lost-uid", ["etl/job/migrate=Complete"]))
     labels = {WORKLOAD_LABEL: "lost-workload"}
-    spec = {"passed": ["etl/job/migrate=Complete"], "run": ""}
+    spec = {"passed": list(passed), "run": ""}
     create(world, key, {"metadata": {"labels": labels, **metadata}, "spec": spec})
     return key
 
@@ -313,6 +313,43 @@ async def test_the_record_that_a_rerun_hands_to_the_next_job_does_not_pass_it(wo
     pod = restore_revision(world, "Job")
     restore_record(world, ownerReferences=pod["metadata"]["ownerReferences"])
     assert not await starts(world, "p", pod)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+@pytest.mark.parametrize(
+    "home, recorded, wait_for, passes",
+    [
+        ("prod", ["prod"], "job/migrate", True),
+        ("prod", ["warehouse"], "job/migrate", False),
+        ("prod", ["prod"], "warehouse/job/migrate", False),
+        (None, ["prod"], "job/migrate", True),
+        (None, ["prod", "warehouse"], "job/migrate, warehouse/job/migrate", True),
+        (None, ["warehouse"], "job/migrate, warehouse/job/migrate", False),
+        (None, ["prod"], "job/migrate, warehouse/job/migrate", False),
+    ],
+    ids=str,
+)
+async def test_a_record_counts_in_a_namespace_of_another_name(world, is_restarted, *, home, recorded, wait_for, passes):
+    await Replica(world).lead()
+    allowing = {"metadata": {"name": "warehouse", "annotations": {GATES_FROM: "*"}}}
+    world.view.namespaces.put("warehouse", Namespace.of(allowing))
+    template = {"metadata": {"annotations": {"konductor.io/wait-for": wait_for}}}
+    pod = revision(world, "Deployment", 1, template)
+    passed = [f"{namespace}/job/migrate=Complete" for namespace in recorded]
+    key = restore_record(world, passed, annotations={"konductor.io/written-in": home})
+    if is_restarted:
+        pod = revision(world, "Deployment", 2, merged(template, RESTARTED))
+    assert await starts(world, "p", pod, wait_for=wait_for) == passes
+    assert world.api.objects[key]["spec"]["passed"] == passed
+
+
+async def test_an_old_record_of_another_namespaces_job_does_not_pass_a_revision_that_names_a_local_one(world):
+    await Replica(world).lead()
+    foreign = {"metadata": {"annotations": {"konductor.io/wait-for": "warehouse/job/migrate"}}}
+    revision(world, "Deployment", 1, merged(OF_V2, foreign))
+    key = restore_record(world, ["warehouse/job/migrate=Complete"])
+    world.api.put(key, merged(world.api.objects[key], {"spec": {"run": "v2"}}))
+    assert not await starts(world, "p", revision(world, "Deployment", 2, OF_V2), run="v2")
 
 
 # ---- refused reads

@@ -15,7 +15,7 @@ from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models import Condition
 from konductor_core.values.shapes import Json
 from konductor_core.work.conditions.outcomes import Proof
-from konductor_core.work.conditions.records import WaitRecord, record_key, record_spec, spelling
+from konductor_core.work.conditions.records import WaitRecord, record_key, record_spec
 from konductor_core.work.conditions.revisions import Revision, RevisionRef
 
 __all__ = ["Memories", "Memory", "own_revision"]
@@ -86,7 +86,9 @@ class Memories:
         proofs = []
         for heir in heirs:
             for record in self._records.of_family(heir):
-                listed = _listed(record, conditions)
+                listed, elsewhere = record.listed(conditions), record.listed_elsewhere(conditions)
+                if elsewhere and await self._has_same_conditions(heir, record):
+                    listed |= elsewhere
                 owner = await self._relative(heir, record) if listed or (record.proof and record.run == run) else None
                 if owner is None:
                     continue
@@ -101,6 +103,12 @@ class Memories:
             passed_by_others=frozenset(recorded - passed),
             proofs=tuple(proofs),
         )
+
+    async def _has_same_conditions(self, revision: Revision, record: WaitRecord) -> bool:
+        if record.belongs_to(revision):
+            return True
+        owner = await self._read_revision(record.owner) if record.owner else None
+        return owner is not None and owner.wait_for == revision.wait_for
 
     async def _read_revision(self, named: RevisionRef) -> Revision | None:
         """Return a pod's revision, or None if that was deleted. Another object may have its name by now."""
@@ -128,7 +136,3 @@ class Memories:
 def own_revision(pod: Pod) -> Revision:
     """Return a pod as the owner of its own records, which it is while it has no revision."""
     return Revision(pod.key, pod.uid, pod.uid)
-
-
-def _listed(record: WaitRecord, conditions: Iterable[Condition]) -> frozenset[Condition]:
-    return frozenset(each for each in conditions if spelling(each, record.key.namespace) in record.passed)

@@ -11,7 +11,7 @@ from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Namespace, Table
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing, Scope, api_version
 from konductor_core.models import Condition
-from konductor_core.models.wait_record import CONTENT_LABEL, JOB_LABEL, KIND, WORKLOAD_LABEL
+from konductor_core.models.wait_record import CONTENT_LABEL, HOME_ANNOTATION, JOB_LABEL, KIND, WORKLOAD_LABEL
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import Json
@@ -83,9 +83,10 @@ class WaitRecords:
         """Record that a pod of a revision has met all its conditions."""
         spec = record_spec(conditions, revision.ref.namespace, run)
         key, labels = record_key(revision, spec, is_complete=True), {WORKLOAD_LABEL: revision.workload_uid}
+        annotations = {HOME_ANNOTATION: key.namespace}
         if key not in self.table.items:
             with suppress(Conflict):  # another pod of the revision, or another replica, was first
-                await self._api.create(key, {"spec": spec}, labels, owner=owner_reference(revision))
+                await self._api.create(key, {"spec": spec}, labels, annotations, owner=owner_reference(revision))
 
     async def write_proof(self, waiter: Waiter, proof: Proof) -> None:
         """Add a proof to those of a waiter."""
