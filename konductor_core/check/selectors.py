@@ -42,7 +42,7 @@ class Selections:
         return replace(waiter, steps=tuple(steps), ready=waiter.ready + len(steps) - len(waiter.steps))
 
     def _resolved(self, waiter: Workload, step: Step, selector: JobSelector) -> list[Step]:
-        labelled = [each for each in self._workloads if _has_labels(each, step.ref)]
+        labelled = [each for each in self._workloads if each is not waiter and _has_labels(each, step.ref)]
         selected = [each for each in labelled if _may_be_of_run(each, waiter)]
         self.without_run += [(waiter, each) for each in labelled if waiter.run and not each.run]
         if len(selected) > (selector.value or 1) and selector.wanted != FINISHED:

@@ -69,7 +69,7 @@ class PodConditions:
         for condition in conditions:
             target = reference_of(condition, namespace)
             if isinstance(condition, JobSelector):
-                known = {target: await facts.of_selector(target, wanted.run)}
+                known = {target: await facts.of_selector(target, pod)}
             elif isinstance(condition, StatusField):
                 known = {target: Fact("a local run cannot judge a status field", remedy=_UNJUDGED)}
             else:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from koncli.local.pipeline import LocalCluster
+    from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
     from konductor_core.models import Status
 
@@ -46,9 +47,11 @@ class RunFacts:
                 known[target] = fact
         return known
 
-    async def of_selector(self, selector: ObjectRef, run: str) -> Fact:
-        """Return the fact of the Jobs that a selector names for a pod of this run."""
-        specs = [job.spec for job in self._cluster.jobs if job.spec.pod.namespace == selector.namespace]
+    async def of_selector(self, selector: ObjectRef, pod: Pod) -> Fact:
+        """Return the fact of the Jobs that a selector names for a pod. Its own Job is never among them."""
+        run = pod.spec.coordination.run
+        others = [job.spec for job in self._cluster.jobs if pod not in job.pods]
+        specs = [spec for spec in others if spec.pod.namespace == selector.namespace]
         selected = [selector._replace(name=spec.name) for spec in specs if selects(selector.name, spec.labels)]
         jobs = await self.of(selected, "")
         counted = {ref.name: job for ref, job in jobs.items() if is_of_run(job.run, run, is_selected=True)}

@@ -39,7 +39,7 @@ async def judging(server, folder, wait_for, *runs):
             assert noted == [pod.name for pod in cluster.pods if not pod.conditions_met.is_set()]
             return noted
 
-        yield SimpleNamespace(k=k, job=cluster.jobs[0], waiting=waiting, said=said)
+        yield SimpleNamespace(k=k, job=cluster.jobs[0], cluster=cluster, waiting=waiting, said=said)
 
 
 async def test_a_pod_waits_until_the_job_of_its_run_has_succeeded_and_each_state_is_said_once(any_server, tmp_path):
@@ -141,3 +141,11 @@ def test_a_job_that_waits_for_any_end_runs_before_the_failure_ends_the_run(local
         annotated(job("load", "echo loaded"), wait_for="job/migrate"),
     )
     assert (done.code, done.said(), "FAILED job/migrate" in done.out) == (1, ["cleaned"], True), done
+
+
+async def test_a_selector_leaves_out_the_pods_own_job(any_server, tmp_path, monkeypatch):
+    async with judging(any_server, tmp_path, "job[job-name=migrate]", "migrate") as run:
+        run.job.phase = "Complete"
+        monkeypatch.setattr(type(run.job), "pods", [run.cluster.bare.pop()])
+        assert await run.waiting() == ["migrate"]
+    assert "matches no Job" in run.said[0]
