@@ -208,6 +208,9 @@ class SkippingLoop(asyncio.SelectorEventLoop):
 
         def skip(timeout: float | None) -> list[Any]:
             self._now += timeout or 0.0
+            # asyncio runs a timer up to a nanosecond early. Its owner would set it again, and time would stand still.
+            if self._scheduled and self._now < self._scheduled[0].when() < self._now + self._clock_resolution:
+                self._now = self._scheduled[0].when()
             return select(0)
 
         self._selector.select = skip

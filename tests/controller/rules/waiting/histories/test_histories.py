@@ -1,0 +1,92 @@
+"""Random histories of Jobs, releases and controllers: no pod starts early, none is stuck, and no record is left.
+
+KONDUCTOR_HISTORIES=20000 plays that many other histories; Hypothesis prints the shortest that fails.
+"""
+
+import asyncio
+import os
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+
+from tests.controller.rules.replica import _without_sockets
+from tests.controller.rules.waiting.histories.history import CALM, History
+from tests.support.clocks import SkippingLoop
+
+__all__ = ["_without_sockets"]
+
+MORE = int(os.environ.get("KONDUCTOR_HISTORIES", "0"))
+CONDITIONS = ["job/a", "job/a, job/b", "job/a=Finished", "job[stage=x]", "job[stage=x]:2", "job[stage=x]=Finished:2"]
+RUNS = ["the app's"] * 5 + ["v1", "v2", ""]
+ENDS = ["Complete"] * 4 + ["Failed", "Stopped"]
+WATCHES = ["Job", "WaitRecord", "Pod", "workload"]
+
+
+def step(*choices):
+    return st.tuples(*map(st.sampled_from, choices))
+
+
+STEPS = st.one_of(
+    step(["run_job"], "aab", RUNS, ENDS),
+    step(["run_hook"], "aab", RUNS, ENDS),
+    step(["start_job"], "aab", RUNS),
+    step(["end_job"], "aab", ENDS),
+    step(["delete_job"], "aab"),
+    step(["add_pod"]),
+    step(["make_revision", "delete_pods", "restart_app", "reinstall"]),
+    step(["release"], ["v1", "v2"], [1, 2]),
+    step(["set_database"], [True, False]),
+    st.sampled_from(
+        [("restart", "leader", "standby"), ("stop", "leader", "standby"), ("restart", "leader"), ("restart", "standby")]
+    ),
+    st.sampled_from([("lag", role, kind, lag) for role, lag in (("leader", 3), ("standby", 90)) for kind in WATCHES]),
+)
+PAUSES = st.sampled_from([CALM, CALM, CALM, 0, 0.05, 2, 2 * CALM])
+STORY = [
+    ("run_job", "a", "the app's", "Complete"),
+    ("delete_job", "a"),
+    ("run_job", "b", "the app's", "Complete"),
+    ("delete_job", "b"),
+    ("add_pod",),
+    ("set_database", True),
+    ("add_pod",),
+]
+"""Random steps alone seldom meet all conditions, so they are put between these."""
+
+
+@st.composite
+def histories(draw):
+    steps = [(("add_pod",), CALM)] * draw(st.booleans())
+    for usual in STORY:
+        steps += draw(st.lists(st.tuples(STEPS, PAUSES), max_size=5))
+        steps.append((usual, draw(PAUSES)))
+    return [*steps, (("restart", "leader"), CALM)]
+
+
+async def play(world, steps, **app):
+    history = History(world, **app)
+    history.reinstall()
+    history.restart("leader", "standby")
+    for (name, *arguments), pause in steps:
+        getattr(history, name)(*arguments)
+        await history.wait(pause)
+        assert history.faults == []
+    history.uninstall()
+    history.restart("leader", "standby")
+    await history.wait(CALM)
+    assert [key.name for key in history.etcd.objects if key.kind == "WaitRecord"] == []
+
+
+@pytest.mark.timeout(0 if MORE else None)
+@settings(max_examples=MORE or 60, derandomize=not MORE, database=None, suppress_health_check=list(HealthCheck))
+@given(
+    kind=st.sampled_from(["Deployment", "DaemonSet"]),
+    wait_for=st.sampled_from(CONDITIONS),
+    has_run=st.sampled_from([True, True, False]),
+    steps=histories(),
+)
+def test_a_pod_starts_only_when_it_may_and_always_when_it_must(world, caplog, *, kind, wait_for, has_run, steps):
+    caplog.clear()
+    with asyncio.Runner(loop_factory=SkippingLoop) as runner:
+        runner.run(play(world, steps, kind=kind, wait_for=wait_for, has_run=has_run))
