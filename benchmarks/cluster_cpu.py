@@ -6,17 +6,28 @@ from typing import Final
 
 from tests.e2e.cluster import SYSTEM, kubectl
 
-READ_STAT: Final = ("/opt/konductor/python/bin/python3", "-ISc", "print(open('/proc/1/stat').read())")
+PYTHON: Final = "/opt/konductor/python/bin/python3"
 SETTLE: Final = 30.0
 MEASURED: Final = 120.0
 """Seconds before and of the measurement of CPU time."""
 
 
+def controllers() -> list[str]:
+    """Return the names of the controller's pods."""
+    selector = "app.kubernetes.io/component=controller"
+    return kubectl("-n", SYSTEM, "get", "pods", "-l", selector, "-o", "jsonpath={.items[*].metadata.name}").split()
+
+
+def read_in(pod: str, path: str) -> str:
+    """Return a file of a controller's container, whose image has no `cat`."""
+    return kubectl("-n", SYSTEM, "exec", pod, "--", PYTHON, "-ISc", f"print(open({path!r}).read())")
+
+
 def controllers_cpu_seconds() -> float:
     """Return the CPU time that all replicas of the controller have used."""
     seconds = 0.0
-    for pod in kubectl("-n", SYSTEM, "get", "pods", "-l", "app.kubernetes.io/component=controller", "-oname").split():
-        stat = kubectl("-n", SYSTEM, "exec", pod, "--", *READ_STAT)
+    for pod in controllers():
+        stat = read_in(pod, "/proc/1/stat")
         user, system = stat.rpartition(")")[2].split()[11:13]
         seconds += (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
     return seconds

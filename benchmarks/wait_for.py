@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from benchmarks import report
 from benchmarks.cluster_cpu import controllers_share
+from benchmarks.fan_in import fan_ins
 from benchmarks.figures import Line, at_most, line
 from benchmarks.pod_start import NOW, annotated, plain
 from tests.e2e.cluster import Namespace, install, kubectl
@@ -107,7 +108,7 @@ def main() -> int:
     teams = [f"{name}-{number}" for number in range(NAMESPACES)]
     try:
         kubectl("create", "namespace", name)
-        lines = [*starts(Namespace(name), given.rounds), waiting_cost(teams)]
+        lines = [*starts(Namespace(name), given.rounds), *fan_ins(name), waiting_cost(teams)]
     finally:
         kubectl("delete", "namespace", name, *teams, "--wait=false", "--ignore-not-found")
     print(text := f"{load}\n\n{report.table(lines)}")
