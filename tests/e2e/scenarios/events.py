@@ -91,6 +91,18 @@ async def repeat_run(stage: Stage) -> None:
     await stage.work.submit(scenario.deploy)
 
 
+async def expire_awaited_job(stage: Stage) -> None:
+    """Run `test` again, and let its Job make its pod only after the successful `deploy` is gone."""
+    deploy, test = stage.latest(stage.scenario.deploy), stage.latest(stage.scenario.test)
+    if not all(job and stage.work.outcome(job) == "succeeded" for job in (deploy, test)):
+        raise NoTargetError
+    await stage.work.delete(test)
+    await stage.work.submit(test.step, is_suspended=True)
+    await settle(stage)
+    await stage.work.expire(deploy)
+    await stage.api.request("PATCH", "Job", test.step.name, {"spec": {"suspend": False}})
+
+
 async def pause(stage: Stage) -> None:
     """The pause lasts until `koncli explain` advises to end it."""
     assert await stage.koncli("pause", stage.scenario.lock, "--reason", "maintenance") == 0

@@ -67,6 +67,7 @@ class Value:
 _JOBS: Final = {"work": ["one-pod", "parallel", "indexed"]}
 _TWO_PODS: Final = {"completions": 2, "parallelism": 2}
 _ENDS_AT_7: Final = {"rules": [{"action": "FailJob", "onExitCodes": {"operator": "In", "values": [7]}}]}
+_AWAITS_JOB: Final = _JOBS | {"behind": ["wait-for", "selector"], "last-try": ["unsaid"], "arrive-on": ["success"]}
 _IN_ORDER: Final = {"behind": ["barrier", "gate"]}
 _APP_STARTS: Final = {"app": ["succeeds", "fails-once", "fails", "hangs"]}
 _PLAIN_RELEASE: Final = {"hold": ["none"], "early-release": ["no"]}
@@ -178,6 +179,7 @@ TABLE: Final = {
         "run-deleted": Value(during=events.delete_run, is_healthy=False),
         "job-replaced": Value(during=events.replace_step),
         "run-repeated": Value(after=events.repeat_run),
+        "job-expired": Value(after=events.expire_awaited_job, needs=_AWAITS_JOB | {"hold": ["none", "job"]}),
         "paused-first": Value(before=events.pause),
         "paused": Value(during=events.pause),
         "slot-paused": Value(during=events.pause_slot, needs={"lock": ["slots"], "keyed": ["no"]}),

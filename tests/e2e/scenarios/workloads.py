@@ -24,10 +24,13 @@ class Jobs:
         self._stage = stage
         self._applied: dict[str, bool] = {}
         """The Jobs that the user is creating, and whether that is part of a repair."""
+        self._expired: set[Submission] = set()
 
-    async def submit(self, step: Step, *, by_repair: bool = False) -> None:
+    async def submit(self, step: Step, *, by_repair: bool = False, is_suspended: bool = False) -> None:
         self._applied[step.name] = by_repair
-        await self._stage.create(self._stage.manifests.job(step))
+        job = self._stage.manifests.job(step)
+        job["spec"]["suspend"] = is_suspended
+        await self._stage.create(job)
 
     def note_job(self, job: Document) -> None:
         """Record a new Job. `koncli rerun` creates them too."""
@@ -42,12 +45,21 @@ class Jobs:
         await stage.api.request("DELETE", "Job", submission.step.name, {"propagationPolicy": "Background"})
         assert await stage.until(lambda: self.outcome(submission) == "deleted")
 
+    async def expire(self, submission: Submission) -> None:
+        """Delete a successful Job, as its TTL would."""
+        stage = self._stage
+        stage.record(f"{submission.step.name} expires")
+        self._expired.add(submission)
+        await stage.api.request("DELETE", "Job", submission.step.name, {"propagationPolicy": "Background"})
+        assert await stage.until(lambda: stage.api.is_gone(stage.resource(submission.id)))
+
     async def act(self) -> bool:
         return False  # Kubernetes retries them
 
     def outcome(self, submission: Submission) -> Outcome:
         job = self._stage.resource(submission.id)
-        if self._stage.api.is_gone(job):
+        # Guarantee "A deleted Job counts for its run": "deleting the Job after its success changes nothing"
+        if self._stage.api.is_gone(job) and submission not in self._expired:
             return "deleted"
         if not jobs.is_decided(job):
             return "active"

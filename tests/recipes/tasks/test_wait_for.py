@@ -74,6 +74,6 @@ def test_other_workloads_restart_without_the_job_and_take_their_records_along(na
     namespace("rollout", "status", f"{kind}/web", "--timeout=120s")
     namespace("set", "env", f"{kind}/web", "LEVEL=debug")
     waits(namespace, "app=web", "this revision needs it again")
-    assert len(namespace.get("waitrecords")["items"]) == 2
+    soon(lambda: len(namespace.get("waitrecords")["items"]) == 2, "only the started revisions have records")
     namespace("delete", kind, "web")
     soon(lambda: not namespace.get("waitrecords")["items"], "the records are gone")
