@@ -251,7 +251,7 @@ EDITABLE = editable() { \
 $(VENV)/.all: pyproject.toml $(VENV)/.made
 	@echo "installing koncli[all] into $(VENV)"
 	@$(EDITABLE) '.[all]'
-	@touch $@ $(VENV)/.test
+	@touch $@ $(VENV)/.test $(VENV)/.local
 
 # The first process that imports the tests compiles them. Were that the workers, each of them would compile all.
 $(VENV)/.test: pyproject.toml $(VENV)/.made
