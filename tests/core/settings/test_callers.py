@@ -59,6 +59,11 @@ def test_a_process_of_another_machine_or_boot_is_not_known_to_have_ended() -> No
     assert not callers.has_ended("loader-1")
 
 
+def test_a_quick_test_can_name_its_process_on_a_system_without_proc(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(callers, "read", lambda _: "")
+    assert callers.this().startswith(f"{os.getpid()}-")
+
+
 def called(*wrapper: str, code: str = PRINT_CALLER, **env: str) -> str:
     """Return the caller that a program sees which this process starts."""
     command = [*wrapper, sys.executable, "-c", code]
