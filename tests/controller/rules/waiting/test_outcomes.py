@@ -195,3 +195,13 @@ async def test_a_list_that_is_under_way_confirms_no_later_pod_and_delays_no_othe
     await starts(world, "late", wait_for="job[stage=extract]")
     await world.wait(40 + SOON)
     assert (is_gated(world, "p0"), is_gated(world, "late")) == (False, True)
+
+
+async def test_an_outcome_waits_for_the_watch_to_show_its_new_namespace(world):
+    await Replica(world).lead()
+    world.view.namespaces.put("etl", None)
+    await starts(world, wait_for="job/a, job/b")
+    await job(world, "Complete", None, name="a")
+    world.add_namespace("etl")
+    await world.wait(LONG)
+    assert outcomes(world) == [("a", "Complete")]

@@ -270,7 +270,7 @@ class PodConditions:
             return None
         followed.confirmation = None
         readings = {condition: request.result() for condition, request in confirmation.requests.items()}
-        is_too_old = readings and all(now() > reading.began + CONFIRMED_FOR for reading in readings.values())
+        is_too_old = readings and all(now() > reading.made_at + CONFIRMED_FOR for reading in readings.values())
         if is_too_old or not {*conditions} <= {*confirmation.verdicts, *readings}:
             return await self._from_api(pod, followed, conditions)
         for condition, reading in readings.items():

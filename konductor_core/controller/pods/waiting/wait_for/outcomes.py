@@ -186,6 +186,9 @@ class Outcomes:
 
     async def _store(self, namespace: str, entries: Collection[JobEntry]) -> bool:
         """Return False if something is left to do."""
+        if self._view.is_ending(namespace):  # or so new that the watch has yet to show it
+            return False
+        owner = self._view.namespaces.items[namespace]
         jobs = await self._jobs.verify(namespace, entries)
         is_done = not any(entry.seen and job.fact.is_unverified for entry, job in zip(entries, jobs, strict=True))
         outcomes, concerned = [], []
@@ -207,7 +210,7 @@ class Outcomes:
         for position, outcome in enumerate(outcomes):
             try:
                 if outcome.job.uid in needed:
-                    await self._records.write_outcome(self._view.namespaces.items.get(namespace), outcome)
+                    await self._records.write_outcome(owner, outcome)
             except ApiUnavailable:
                 raise
             except ApiError as error:

@@ -40,7 +40,7 @@ class Reading:
     """The `jobs` of a `target` by their uids, and the `outcomes` of the deleted ones. If fresh, it has a `listing`."""
 
     target: ObjectRef
-    began: float
+    made_at: float
     jobs: dict[str, KnownJob] = field(default_factory=dict)
     outcomes: list[Outcome] = field(default_factory=list)
     listing: Listing | None = None
@@ -52,7 +52,7 @@ class Reading:
         """The seconds for which the reading still serves although it is outdated."""
         if len(self.jobs) < FEW_JOBS:
             return 0.0
-        return max(0.0, self.began + len(self.jobs) / JOBS_PER_SECOND - now())
+        return max(0.0, self.made_at + len(self.jobs) / JOBS_PER_SECOND - now())
 
     def proven(self, proofs: Collection[Proof], created_ms: int) -> frozenset[str]:
         """Return the uids of the deleted Jobs that count for a pod with these proofs and this time of creation."""
@@ -96,7 +96,7 @@ class Readings:
         if last := self._watched.get((target, run)):
             earlier_changes, reading = last
             reading.is_outdated = earlier_changes != changes
-            if reading.grace or (not reading.is_outdated and now() < reading.began + FAILURE_KEPT):
+            if reading.grace or (not reading.is_outdated and now() < reading.made_at + FAILURE_KEPT):
                 return reading
         reading = await self._read(target, run, None)
         self._watched[target, run] = changes, reading

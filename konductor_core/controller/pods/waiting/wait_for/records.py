@@ -94,10 +94,8 @@ class WaitRecords:
         labels = {WORKLOAD_LABEL: waiter.owner.workload_uid, CONTENT_LABEL: "proof"}
         await self._create(record_key(waiter.owner, spec, is_complete=False), spec, labels, waiter.owner)
 
-    async def write_outcome(self, namespace: Namespace | None, outcome: Outcome) -> None:
+    async def write_outcome(self, namespace: Namespace, outcome: Outcome) -> None:
         """Store an outcome, or add to the stored one. Neither a better report of the Job nor a witness is lost."""
-        if namespace is None or namespace.ending:
-            return
         key = outcome_key(namespace.key, outcome.job)
         while True:
             record = self.table.items.get(key)
