@@ -90,3 +90,38 @@ def test_a_pod_starts_only_when_it_may_and_always_when_it_must(world, caplog, *,
     caplog.clear()
     with asyncio.Runner(loop_factory=SkippingLoop) as runner:
         runner.run(play(world, steps, kind=kind, wait_for=wait_for, has_run=has_run))
+
+
+SUCCESS = ("run_job", "a", "the app's", "Complete")
+REPEAT = [(("start_job", "a", "the app's"), CALM), (("delete_job", "a"), 0)]
+BLIND = [(("lag", "standby", kind, 90), 0) for kind in ("Job", "WaitRecord")]
+RARE = {
+    "the standby has yet to see the repeat": [(SUCCESS, CALM), (("delete_job", "a"), CALM), *BLIND, *REPEAT],
+    "the standby sees the success after the repeat": [
+        (("start_job", "a", "the app's"), CALM),
+        *BLIND,
+        (SUCCESS, CALM),
+        *REPEAT,
+        (("add_pod",), 20),
+    ],
+    "the watch still shows the Job of the last installation": [
+        (SUCCESS, CALM),
+        *BLIND,
+        (("delete_job", "a"), 0),
+        (("reinstall",), 0),
+    ],
+    "the reinstall is in the second of the Job's end": [
+        (("add_pod",), CALM),
+        (SUCCESS, 0.05),
+        (("delete_job", "a"), 0),
+        (("reinstall",), 0),
+    ],
+}
+
+
+@pytest.mark.skipping_loop
+@pytest.mark.parametrize("wait_for", ["job/a", "job[stage=x]"])
+@pytest.mark.parametrize("case", RARE)
+async def test_no_pod_starts_early_in_histories_that_chance_seldom_finds(world, wait_for, case):
+    steps = [*RARE[case], (("add_pod",), 0), (("set_database", True), 4 * CALM)]
+    await play(world, steps, kind="Deployment", wait_for=wait_for, has_run=True)
