@@ -7,7 +7,8 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
 from koncli.rerun.arrivals import arrivals_of, is_of_job
-from koncli.rerun.plan import ROLLBACK, Reset, has_succeeded, last_attempt, make_plan
+from koncli.rerun.jobs import last_attempt
+from koncli.rerun.plan import ROLLBACK, Reset, has_succeeded, make_plan
 from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import is_gated, was_superseded
 from konductor_core.errors import Denied, NotFound

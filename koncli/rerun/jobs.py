@@ -234,6 +234,21 @@ class PipelineJob(KubeJob):
         return annotations
 
 
+def attempts(jobs: Iterable[PipelineJob], job: PipelineJob) -> list[PipelineJob]:
+    """Return those of the Jobs that do the same work as this one, in the same run."""
+    return [other for other in jobs if (other.work, other.run) == (job.work, job.run)]
+
+
+def last_attempt(jobs: Iterable[PipelineJob], job: PipelineJob) -> PipelineJob:
+    """Return the Job that stands for the work of this one now."""
+    return max([job, *attempts(jobs, job)], key=_rank)
+
+
+def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
+    """Order the attempts at one work: one that still runs comes last, else the newest."""
+    return job.is_active, job.created_ms, not job.is_due, job.name
+
+
 def trial_pod(manifest: Json, cron_job: Json | None, index: int) -> Json:
     """Return the pod that the Job controller would make for a new Job, for a dry run.
 

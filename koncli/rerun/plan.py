@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from koncli.rerun.arrivals import JobArrivals
+from koncli.rerun.jobs import last_attempt
 from koncli.rerun.victims import failed_behind, failed_in_wait, verdict_on, was_superseded
 from koncli.rerun.wait_for import futile_waits, refuse_early_start
 from konductor_core.errors import Denied, KonductorError
@@ -268,21 +269,6 @@ def _why_not(namespace: Namespace, job: PipelineJob, arrivals: JobArrivals) -> s
     if arrivals.is_done():
         return "its work has arrived at " + ", ".join(sorted({ref.parent.id for ref in job.arrives}))
     return ""
-
-
-def attempts(jobs: Iterable[PipelineJob], job: PipelineJob) -> list[PipelineJob]:
-    """Return those of the Jobs that do the same work as this one, in the same run."""
-    return [other for other in jobs if (other.work, other.run) == (job.work, job.run)]
-
-
-def last_attempt(jobs: Iterable[PipelineJob], job: PipelineJob) -> PipelineJob:
-    """Return the Job that stands for the work of this one now."""
-    return max([job, *attempts(jobs, job)], key=_rank)
-
-
-def _rank(job: PipelineJob) -> tuple[bool, int, bool, str]:
-    """Order the attempts at one work: one that still runs comes last, else the newest."""
-    return job.is_active, job.created_ms, not job.is_due, job.name
 
 
 def _note_failures(plan: Plan, statuses: Iterable[Status], jobs: Mapping[str, PipelineJob]) -> None:

@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING, Final
 from koncli.rerun.arrivals import arrivals_of, is_of_job
 from koncli.rerun.cron import check_scheduled
 from koncli.rerun.holds import RunHold
-from koncli.rerun.jobs import PipelineJob, time_of
-from koncli.rerun.plan import attempts
+from koncli.rerun.jobs import PipelineJob, attempts, time_of
 from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import History
 from konductor_core.errors import InvalidInput, NotFound, NotShared, did_you_mean, quoted

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from koncli.rerun.jobs import last_attempt
 from konductor_core.errors import Denied
 from konductor_core.gates.selections import is_of_run
 
@@ -26,6 +27,8 @@ def futile_waits(jobs: Mapping[str, PipelineJob], starting: Mapping[str, Pipelin
                 yield f"{waits}, which is gone: apply its manifest again"
             elif not is_of_run(awaited.run, job.run, is_selected=False):
                 yield f"{waits}, which is of run {awaited.run}: replace it with the Job of run {job.run}"
+            elif job.has_selector_for(awaited, "Complete") and last_attempt(jobs.values(), awaited) is not awaited:
+                continue  # for a selector, the latest attempt decides
             elif awaited.outcome == "Failed":
                 yield f"{waits}, which has failed: run that Job again too"
 

@@ -116,3 +116,11 @@ def test_a_job_that_has_failed_in_its_wait_for_a_selector_starts_with_the_select
     extract.labels = {"stage": "extract"}
     plan = Namespace(extract, load("job[stage=extract]", pods=[gated()])).plan("extract")
     assert ("load" in started(plan)) == is_victim
+
+
+@pytest.mark.parametrize("wait_for, is_futile", [("job[stage=extract]", False), ("job/extract", True)])
+def test_only_a_name_still_waits_for_a_failed_attempt_that_was_repeated(wait_for, is_futile):
+    first, second = job("extract", run="1"), job_of("by-hand", spec_of(run="1"), "Complete", created=30)
+    second.work = first.work
+    first.labels = second.labels = {"stage": "extract"}
+    assert bool(Namespace(first, second, load(wait_for)).plan("load").warnings) == is_futile
