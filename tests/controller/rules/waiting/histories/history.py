@@ -125,6 +125,7 @@ class History:
         self._gated[self._create_pod(key if self._kind == "Deployment" else self._keys["web"], body)] = self._current
 
     def delete_pods(self):
+        self._cut_short()
         for key, revision in self._gated.items():
             self._leaving.append((revision, self._world.now))
             self.etcd.put(key, None)
@@ -137,6 +138,7 @@ class History:
     # ---- the controllers
 
     def stop(self, *roles):
+        self._cut_short()
         for role in roles:
             if role in self._replicas:
                 self._replicas.pop(role).cancel()
@@ -199,10 +201,19 @@ class History:
     def _can_start(self, key, *, must):
         return self._is_db_ready and can_start(self._gated[key], self._revisions, self._jobs, must=must)
 
+    def _was_allowed(self, key):
+        return self._world.now <= self._allowed_at.get(key, -CALM) + DECISION
+
+    def _cut_short(self):
+        # Guarantee "A revision passes a Job once": "The controller records the success in a WaitRecord resource before
+        # the first pod starts."
+        for key, revision in self._gated.items():
+            revision.was_cut_short |= self._was_allowed(key)
+
     def _written(self, key, body):
         if key in self._gated and not body["spec"]["schedulingGates"]:
             self._note()
-            if self._world.now > self._allowed_at.get(key, -CALM) + DECISION:
+            if not self._was_allowed(key):
                 self.faults.append(f"{key.name} starts early")
             self._gated.pop(key).has_started = True
 

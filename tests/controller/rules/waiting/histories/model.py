@@ -28,6 +28,8 @@ class Revision:
     image: int
     restart: int
     has_started: bool = False
+    was_cut_short: bool = False
+    """A pod has met all its conditions, but the pod or the controller was gone before the pod could start."""
     previous: "Revision | None" = None
 
     @property
@@ -42,9 +44,9 @@ class Revision:
 
 def can_start(revision, revisions, jobs, *, must):
     """Tell if the Jobs let a pod of the revision start. `jobs` are all that there have been, the oldest first."""
-    started = [other for other in revisions if other.has_started]
+    started = [other for other in revisions if other.has_started or (other.was_cut_short and not must)]
     is_change = revision.previous and revision.previous.template != revision.template
-    if revision.has_started or (is_change and revision.template in {other.template for other in started}):
+    if revision in started or (is_change and revision.template in {other.template for other in started}):
         return True
     has_passed = revision.lineage in {other.lineage for other in started}
     for condition in revision.wait_for.split(", "):
