@@ -44,9 +44,9 @@ def is_selector(name: str) -> bool:
 
 def selects(selector: str, labels: Mapping[str, object]) -> bool:
     """Tell if an object with these labels matches what `selector_name` has returned."""
-    return all(labels.get(key) == value for key, value in _equalities(selector))
+    return _equalities(selector).items() <= labels.items()
 
 
 @lru_cache(maxsize=256)
-def _equalities(selector: str) -> list[list[str]]:
-    return [term.split("=") for term in selector[1:-1].split(",") if term]
+def _equalities(selector: str) -> dict[str, str]:
+    return dict(term.split("=") for term in selector[1:-1].split(",") if term)

@@ -59,10 +59,15 @@ class JobEntry:
     verified: _Verified | None = None
 
     @property
+    def latest(self) -> KnownJob:
+        """The Job's name, labels and CronJob, without the cost of `job`."""
+        return self.seen.known if self.seen else cast("Outcome", self.stored).job
+
+    @property
     def job(self) -> KnownJob:
         """The best report of the Job. It can be trusted only after `KnownJobs.verify`."""
         if self.seen is None:
-            return cast("Outcome", self.stored).job
+            return self.latest
         job, fact = self.seen.known, self.seen.known.fact
         if self.verified and self.verified.status == fact:
             fact = self.verified.fact
@@ -111,10 +116,6 @@ class KnownJobs:
         view.pods.listeners.append(self._pod_changed)
         records.listeners.append(self._record_changed)
 
-    def named(self, key: ObjectRef) -> Collection[JobEntry]:
-        """Return all attempts with one name."""
-        return self._namespaces[key.namespace].entries.get(key.name, {}).values()
-
     def exists(self, namespace: str, job: KnownJob) -> bool:
         """Tell if a Job is known to exist."""
         entry = self._namespaces[namespace].entries.get(job.name, {}).get(job.uid)
@@ -141,19 +142,17 @@ class KnownJobs:
     async def matching(self, target: ObjectRef) -> list[JobEntry]:
         """Return the Jobs of a name or a selector, and their other attempts. All have their run and work."""
         while True:
-            entries = list(self.named(target))
-            if is_selector(target.name) or any(entry.job.cron_job for entry in entries):
-                jobs = {entry: entry.job for entry in self._all(target.namespace)}
-                matches = [job for job in jobs.values() if job.matches(target.name)]
-                names, cron_jobs = {job.name for job in matches}, {job.cron_job for job in matches} - {""}
-                entries = [entry for entry, job in jobs.items() if job.name in names or job.cron_job in cron_jobs]
-            unresolved = [entry for entry in entries if entry.seen and entry.seen.schedule and not entry.run_and_work]
+            entries = self._of_matching_names(target)
+            cron_jobs = {entry.latest.cron_job for entry in entries} - {""}
+            if not cron_jobs:
+                return entries
+            siblings = [entry for entry in self._all(target.namespace) if entry.latest.cron_job in cron_jobs]
+            unresolved = [entry for entry in siblings if entry.seen and entry.seen.schedule and not entry.run_and_work]
             if not unresolved:
                 break
             await self._resolve(target.namespace, unresolved)  # and look again, as more Jobs may come meanwhile
-        jobs = {entry: entry.job for entry in entries}
-        works = {name for job in jobs.values() if job.matches(target.name) for name in (job.name, job.work)}
-        return [entry for entry, job in jobs.items() if job.name in works or job.work in works]
+        works = {entry.job.work for entry in entries}
+        return list(dict.fromkeys([*entries, *(entry for entry in siblings if entry.job.work in works)]))
 
     async def verify(
         self, namespace: str, entries: Collection[JobEntry], *, with_unfinished: bool = False
@@ -221,14 +220,24 @@ class KnownJobs:
         return jobs, due
 
     async def _resolve(self, namespace: str, entries: Collection[JobEntry]) -> None:
-        names = {entry.job.cron_job for entry in entries}
+        names = {entry.latest.cron_job for entry in entries}
         cron_jobs = {name: await self.cron_job(namespace, name) for name in sorted(names)}
         others = [entry.seen.schedule for entry in self._all(namespace) if entry.seen and entry.seen.schedule]
         for entry in entries:
             if entry.stored:  # the CronJob may have changed since
                 entry.run_and_work = entry.stored.job.fact.run, entry.stored.job.work
             elif entry.seen and entry.seen.schedule:
-                entry.run_and_work = entry.seen.schedule.run_and_work(cron_jobs.get(entry.job.cron_job), others)
+                entry.run_and_work = entry.seen.schedule.run_and_work(cron_jobs.get(entry.latest.cron_job), others)
+
+    def _of_matching_names(self, target: ObjectRef) -> list[JobEntry]:
+        by_name = self._namespaces[target.namespace].entries
+        if not is_selector(target.name):
+            return list(by_name.get(target.name, {}).values())
+        entries: list[JobEntry] = []
+        for attempts in by_name.values():
+            if any(entry.latest.matches(target.name) for entry in attempts.values()):
+                entries += attempts.values()
+        return entries
 
     def _all(self, namespace: str) -> Iterator[JobEntry]:
         for attempts in self._namespaces[namespace].entries.values():

@@ -27,6 +27,8 @@ __all__ = ["Outcomes"]
 
 RETRY: Final = 10.0
 """Seconds until the next attempt if the API server refuses records, or a Job's state is unverified."""
+JOBS_AT_ONCE: Final = 100
+"""The Jobs that a proof goes through before other tasks get a turn. A pod's release takes a dozen such turns."""
 
 
 @dataclass(slots=True, eq=False)
@@ -132,7 +134,9 @@ class Outcomes:
                 continue
             entries = await self._jobs.matching(target)
             proofs = self._records.proofs_of(waiter)
-            for entry in entries:
+            for position, entry in enumerate(entries):
+                if position % JOBS_AT_ONCE == 0:
+                    await asyncio.sleep(0)
                 job = entry.job
                 if not followed.is_witness(target, entry, job):
                     continue
@@ -191,12 +195,11 @@ class Outcomes:
         owner = self._view.namespaces.items[namespace]
         jobs = await self._jobs.verify(namespace, entries)
         is_done = not any(entry.seen and job.fact.is_unverified for entry, job in zip(entries, jobs, strict=True))
-        outcomes, concerned = [], []
+        outcomes = []
         for entry, job in zip(entries, jobs, strict=True):
             known = Outcome(job, entry.stored.witnesses if entry.stored else frozenset())
             added = set()
             for followed in self._witnesses(namespace, entry, job):
-                concerned.append(followed)
                 proofs = self._records.proofs_of(followed.waiter)
                 if not proofs:  # first, or the outcome would be taken for needless
                     is_done &= await self._write_proof(followed, ())
@@ -214,7 +217,7 @@ class Outcomes:
             except ApiUnavailable:
                 raise
             except ApiError as error:
-                await self._report(concerned, error)
+                await self._report(self._waiters_of(namespace, outcome.job), error)
                 await self._void(namespace, outcome.job, outcomes[position + 1 :])
                 return False
         return is_done
@@ -228,14 +231,23 @@ class Outcomes:
                 await self._records.delete(record)
 
     def _witnesses(self, namespace: str, entry: JobEntry, job: KnownJob) -> list[_Followed]:
-        return [
-            followed
-            for target, waiters in self._awaiting.get(namespace, {}).items()
-            if job.matches(target.name)
-            for followed in waiters.values()
-            if followed.is_witness(target, entry, job)
-            and followed.waiter.complete_record not in self._records.table.items
-        ]
+        """Return the waiters for which the Job's outcome counts, unless the stored outcome names them already."""
+        named = entry.stored.witnesses if entry.stored else ()
+        found = []
+        for target, waiters in self._awaiting.get(namespace, {}).items():
+            for followed in waiters.values() if job.matches(target.name) else ():
+                waiter = followed.waiter
+                if waiter.witness in named or waiter.complete_record in self._records.table.items:
+                    continue
+                if followed.is_witness(target, entry, job):
+                    found.append(followed)
+        return found
+
+    def _waiters_of(self, namespace: str, job: KnownJob) -> list[_Followed]:
+        found: list[_Followed] = []
+        for target, waiters in self._awaiting.get(namespace, {}).items():
+            found += [followed for followed in waiters.values() if job.counts_for(target.name, followed.waiter.run)]
+        return found
 
     async def _report(self, concerned: Collection[_Followed], error: ApiError) -> None:
         for followed in concerned:
