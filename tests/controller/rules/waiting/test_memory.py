@@ -6,7 +6,7 @@ from hashlib import sha256
 import pytest
 
 from konductor_core.controller.pods.arrivals import ledger
-from konductor_core.controller.pods.waiting.wait_for.conditions import RETRY
+from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
 from konductor_core.controller.watches.reflector import LONGEST_PAUSE
 from konductor_core.controller.watches.view import Namespace
 from konductor_core.gates.evaluate import GATES_FROM

@@ -2,7 +2,7 @@
 
 import pytest
 
-from konductor_core.controller.pods.waiting.wait_for.conditions import RETRY
+from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
 from konductor_core.values.identity import ObjectRef
 from konductor_core.work.schedules import BY_HAND, SCHEDULED

@@ -7,7 +7,7 @@ import pytest
 
 from konductor_core.controller.pods.reporting import redis_outage
 from konductor_core.controller.pods.waiting.wait_for import needless_records
-from konductor_core.controller.pods.waiting.wait_for.conditions import RETRY
+from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
 from konductor_core.errors import WaitTimeout
 from konductor_core.values.identity import ObjectRef
 from tests.controller.rules.gated import is_gated

@@ -1,1 +1,1 @@
-"""`konductor.io/wait-for`: `conditions` judges pods, `outcomes` remembers Jobs, and `reports` says why pods wait."""
+"""`konductor.io/wait-for`: `conditions` follows pods, `outcomes` remembers Jobs, and `reports` says why pods wait."""

@@ -1,41 +1,37 @@
-"""Judges the conditions of `wait-for` for each pod that waits behind the scheduling gate.
+"""Follows each pod that waits for `wait-for` behind the scheduling gate, and judges it again when something changes.
 
-A new pod is judged by what the API says now, so a pod that need not wait starts no watch. A waiting pod is judged from
-the watches, and the API confirms that its conditions are met: a watch may still show the Job of the last release.
-
-A pod needs no Job if a pod of its revision has met all its conditions. For any other pod, `deciding_fact` has the rule.
+A pod needs no Job if a pod of its revision has met all its conditions. `verdicts` judges the other conditions.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs, now
-from konductor_core.controller.pods.waiting.wait_for.memory import Memories, Memory, own_revision
+from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
+from konductor_core.controller.pods.waiting.wait_for.memory import Memories, own_revision
 from konductor_core.controller.pods.waiting.wait_for.needless_records import NeedlessRecords
 from konductor_core.controller.pods.waiting.wait_for.outcomes import Outcomes
 from konductor_core.controller.pods.waiting.wait_for.outdated_pods import OutdatedPods
-from konductor_core.controller.pods.waiting.wait_for.readings import Reading, Readings
+from konductor_core.controller.pods.waiting.wait_for.readings import Readings
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords, report_refusal
 from konductor_core.controller.pods.waiting.wait_for.reports import OnEnd, WaitReports
 from konductor_core.controller.pods.waiting.wait_for.restored_records import RestoredRecords
 from konductor_core.controller.pods.waiting.wait_for.templates import Templates
+from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY, PodState, Verdicts
 from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.wait_for import Standing, is_remembered, unmet_conditions
+from konductor_core.gates.wait_for import is_remembered
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import is_in_redis
-from konductor_core.pods.annotations import Annotation
 from konductor_core.supervision.condition_keys import resolve_and_create_keys
-from konductor_core.values.selectors import is_selector
 from konductor_core.work.conditions.records import family_of
-from konductor_core.work.conditions.waiters import Listing, Waiter
+from konductor_core.work.conditions.waiters import Waiter
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.objects.fact_reader import FactReader
@@ -43,47 +39,22 @@ if TYPE_CHECKING:
     from konductor_core.controller.watches.view import GateSubject, View
     from konductor_core.gates.wait_for import Unmet
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
     from konductor_core.work.conditions.revisions import Revision, RevisionRef
     from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["PodConditions"]
 
-RETRY: Final = 10.0
-"""Seconds after which a pod is judged again if a Job's state is unverified, or a read was refused."""
 SWEEP_INTERVAL: Final = 10.0
 """Seconds between two searches for Jobs that can be forgotten."""
-CONFIRMED_FOR: Final = 10.0
-"""Seconds for which a fresh reading can let a pod start. The pod's turn may come much later, as after an outage."""
-
-_NEEDED_AGAIN: Final = "an earlier revision has passed it, but this revision needs it again"
-_RUN_AGAIN: Final = f"run the Job again; only a restart, or a revision with the same {Annotation.RUN}, does without it"
 
 
-@dataclass(slots=True)
-class _Confirmation:
-    """A judgement from the API, with the `verdicts` so far. The `requests` for its selectors may take seconds.
-
-    It `is_outdated` once something has changed that it may not show.
-    """
-
-    verdicts: dict[Condition, list[Unmet]] = field(default_factory=dict)
-    requests: dict[Condition, asyncio.Future[Reading]] = field(default_factory=dict)
-    is_outdated: bool = False
-
-
-@dataclass(slots=True)
-class _Followed:
+@dataclass(slots=True, kw_only=True)
+class _Followed(PodState):
     """A pod that is being followed. Unless it `has_read_records`, its `memory` may be out of date."""
 
     revision: RevisionRef | None
-    memory: Memory = field(default_factory=Memory)
     has_read_records: bool = False
-    is_new: bool = True
-    confirmation: _Confirmation | None = None
-    listings: dict[ObjectRef, Listing] = field(default_factory=dict)
-    """What the fresh readings of the present judgement have found."""
     refusal: str = ""
 
 
@@ -100,6 +71,7 @@ class PodConditions:
         self._memories = Memories(api, records)
         self._jobs = jobs = KnownJobs(view, api, facts, records.table)
         self._readings = Readings(view, api, jobs, records)
+        self._verdicts = Verdicts(facts, self._readings, self._judge_again)
         self._outcomes = Outcomes(view, facts, notices, jobs=jobs, readings=self._readings, records=records)
         self._templates = Templates(view, api, facts, jobs=jobs, outcomes=self._outcomes, records=records.table)
         self._restored = RestoredRecords(view, api, records)
@@ -137,7 +109,7 @@ class PodConditions:
 
     async def record_jobs(self, pod: Pod, is_waiting: Callable[[], bool]) -> None:
         """Record the outcomes of a pod's Jobs from now on, also while no replica can judge the pod."""
-        followed = _Followed(pod.revision)
+        followed = _Followed(revision=pod.revision)
         await self._read_wait_records(pod, followed)
         if is_waiting():
             self._record_jobs(pod, followed)
@@ -190,7 +162,7 @@ class PodConditions:
 
     def _follow(self, pod: Pod) -> _Followed:
         if pod.key not in self._followed:
-            self._followed[pod.key] = _Followed(pod.revision)
+            self._followed[pod.key] = _Followed(revision=pod.revision)
             self._facts.follow(pod.key, _targets(pod))
         followed = self._followed[pod.key]
         if followed.revision != pod.revision:  # the pod was adopted or orphaned
@@ -235,100 +207,9 @@ class PodConditions:
         conditions = [each for each in pod.wanted.conditions if not (memory.is_complete and is_remembered(each))]
         if any(map(is_in_redis, conditions)):
             conditions = await self._store.run(resolve_and_create_keys(conditions, pod.key, pod.uid, pod.wanted.run))
-        if (
-            not followed.is_new
-            and not followed.confirmation
-            and (unmet := await self._from_watches(pod, followed, conditions))
-        ):
-            return unmet
-        followed.is_new = False
-        confirmed = await self._from_api(pod, followed, conditions)
-        if confirmed == [] and memory.revision:
+        unmet = await self._verdicts.unmet(pod, followed, conditions)
+        if unmet == [] and memory.revision:
             await self._write_wait_record(pod, followed, memory.revision)
-        return confirmed
-
-    async def _from_watches(self, pod: Pod, followed: _Followed, conditions: Sequence[Condition]) -> list[Unmet]:
-        """Return the unmet conditions, or none if only the API can tell."""
-        targets = [self._job_target(pod, condition) for condition in conditions]
-        if not all(map(self._facts.is_watched, filter(None, targets))):
-            return []
-        unmet = []
-        for condition, target in zip(conditions, targets, strict=True):
-            if target is None:
-                unmet += await self._judge_object(pod, condition, fresh=False)
-                continue
-            reading = await self._readings.watched(target, pod.wanted.run)
-            if reading.is_outdated:
-                self._judge_again(pod.key, reading.grace)
-            unmet += self._judge_jobs(pod, followed, condition, reading)
-        return unmet
-
-    async def _from_api(self, pod: Pod, followed: _Followed, conditions: Sequence[Condition]) -> list[Unmet] | None:
-        """Return the unmet conditions, or None while lists are under way. No worker waits for a long list."""
-        confirmation = followed.confirmation or await self._begin_confirmation(pod, followed, conditions)
-        if not all(request.done() for request in confirmation.requests.values()):
-            return None
-        followed.confirmation = None
-        readings = {condition: request.result() for condition, request in confirmation.requests.items()}
-        is_too_old = readings and all(now() > reading.made_at + CONFIRMED_FOR for reading in readings.values())
-        if is_too_old or not {*conditions} <= {*confirmation.verdicts, *readings}:
-            return await self._from_api(pod, followed, conditions)
-        for condition, reading in readings.items():
-            confirmation.verdicts[condition] = self._judge_jobs(pod, followed, condition, reading)
-        unmet = [unmet for condition in conditions for unmet in confirmation.verdicts[condition]]
-        if confirmation.is_outdated and unmet:
-            self._judge_again(pod.key)
-        elif confirmation.is_outdated and readings:  # a Service may have failed, or a Job begun, during the lists
-            return await self._from_watches(pod, followed, conditions)
-        return unmet
-
-    async def _begin_confirmation(
-        self, pod: Pod, followed: _Followed, conditions: Sequence[Condition]
-    ) -> _Confirmation:
-        confirmation = followed.confirmation = _Confirmation()
-        selectors = {}
-        for condition in conditions:
-            target = self._job_target(pod, condition)
-            if target is None:
-                confirmation.verdicts[condition] = await self._judge_object(pod, condition, fresh=True)
-            elif is_selector(target.name):
-                selectors[condition] = target
-            else:
-                reading = await self._readings.fresh(target, pod.wanted.run)
-                confirmation.verdicts[condition] = self._judge_jobs(pod, followed, condition, reading)
-        # Selectors come last, because a named Job may create the selected ones just before it completes.
-        for condition, target in selectors.items():
-            confirmation.requests[condition] = self._readings.request(target, pod.wanted.run)
-            confirmation.requests[condition].add_done_callback(lambda _: self._judge_again(pod.key))
-        return confirmation
-
-    def _job_target(self, pod: Pod, condition: Condition) -> ObjectRef | None:
-        """Return the Job or the selector of a condition, if the pod may read it."""
-        target = reference_of(condition, pod.key.namespace)
-        return target if target.kind == "Job" and self._facts.may_read(target, pod.key.namespace) else None
-
-    async def _judge_object(self, pod: Pod, condition: Condition, *, fresh: bool) -> list[Unmet]:
-        home = pod.key.namespace
-        facts = await self._facts.read([reference_of(condition, home)], home, fresh=fresh, may_lack_redis=True)
-        if any(fact.is_unverified for fact in facts.values()):
-            self._judge_again(pod.key, RETRY)
-        return unmet_conditions([condition], home, pod.wanted.run, facts)
-
-    def _judge_jobs(self, pod: Pod, followed: _Followed, condition: Condition, reading: Reading) -> list[Unmet]:
-        memory, own_job = followed.memory, reading.jobs.get(pod.job_uid)
-        if reading.listing:
-            followed.listings[reading.target] = reading.listing
-        standing = Standing(
-            pod.wanted.run,
-            has_passed=condition in memory.passed,
-            proven=reading.proven(memory.proofs, pod.created_ms),
-            own_work=own_job.work if own_job else "",
-        )
-        unmet, is_unverified = reading.judge(condition, pod.key.namespace, standing)
-        if unmet and is_unverified:
-            self._judge_again(pod.key, RETRY)
-        if unmet and not unmet[0].word and condition in memory.passed_by_others:
-            return [_needed_again(unmet[0])]
         return unmet
 
     async def _read_wait_records(self, pod: Pod, followed: _Followed) -> None:
@@ -371,8 +252,3 @@ def _targets(pod: Pod) -> list[ObjectRef]:
 
 def _family(key: ObjectRef, followed: _Followed) -> ObjectRef:
     return family_of(followed.revision.ref if followed.revision else key)
-
-
-def _needed_again(unmet: Unmet) -> Unmet:
-    message = f"{unmet.check.message}; {_NEEDED_AGAIN}"
-    return unmet._replace(check=replace(unmet.check, message=message, remedy=_RUN_AGAIN))
