@@ -24,6 +24,8 @@ PERMITS = 5
 CAPS = st.sampled_from([3, 2, 3, 2, 1, None])
 PREFIXES = st.sampled_from(["@a/", "@a/", "@b/", ""])
 AMOUNTS = st.sampled_from([2, 1, 1, 2, 3])
+PLACES = st.integers(0, 59)
+"""Picks a holder or a waiter. No draw may depend on those lists, which a slow example stops updating."""
 
 
 def namespace_of(holder: str) -> str:
@@ -65,20 +67,20 @@ class SharesMachine(ComparingMachine):
                 self.waiting[holder] = request
             self.all_is_right()
 
-    @rule(data=st.data())
-    def release(self, data: st.DataObject) -> None:
+    @rule(place=PLACES)
+    def release(self, place: int) -> None:
         if self.holding:
-            self.semaphore.release(data.draw(st.sampled_from(sorted(self.holding))))
+            self.semaphore.release(sorted(self.holding)[place % len(self.holding)])
 
-    @rule(data=st.data(), permits=AMOUNTS)
-    def resize(self, data: st.DataObject, permits: int) -> None:
+    @rule(place=PLACES, permits=AMOUNTS)
+    def resize(self, place: int, permits: int) -> None:
         if self.holding:
-            self.bench.ask(data.draw(st.sampled_from(sorted(self.holding))), permits).attempt()
+            self.bench.ask(sorted(self.holding)[place % len(self.holding)], permits).attempt()
 
-    @rule(data=st.data())
-    def cancel(self, data: st.DataObject) -> None:
+    @rule(place=PLACES)
+    def cancel(self, place: int) -> None:
         if self.waiting:
-            self.waiting.pop(data.draw(st.sampled_from(sorted(self.waiting)))).cancel()
+            self.waiting.pop(sorted(self.waiting)[place % len(self.waiting)]).cancel()
 
     @rule(is_reset=st.sampled_from([False, False, True]))
     def leases_end(self, *, is_reset: bool) -> None:
