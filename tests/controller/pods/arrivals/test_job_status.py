@@ -42,10 +42,11 @@ async def test_a_complete_job_whose_pods_nobody_has_seen_arrives_once(any_server
 
 async def test_a_job_that_is_deleted_in_mid_work_fails_its_barrier(any_server, monkeypatch):
     monkeypatch.setattr("konductor_core.work.arrivals.outcomes.REPLACEMENT_MS", 0)
-    async with Stage(any_server.url) as stage, stage.controller():
+    async with Stage(any_server.url) as stage, stage.controller() as controller:
         await defined(stage, expected=1, onFailure="Fail")
         job = await Job(stage, "j", arrive_barrier="b").create()
         await stage.shown("b", missing=[{"id": "j", "name": "j"}])
+        await eventually(lambda: controller.ledger.jobs, "the Job is known: no webhook leaves its tombstone here")
         await job.suspend()
         await workloads.remove_job(stage, "j")
         await eventually(lambda: told(stage, "b", "CannotOpen"), "it has an Event")

@@ -148,6 +148,7 @@ async def test_a_stopped_job_opens_nothing_when_it_is_deleted_long_after_its_pod
         name = job.running[0]
         uid = stage.api.get_object(PODS, "etl", name)["metadata"]["uid"]
         await eventually(lambda: uid in ledger.pods.items, "a controller stops only pods that it has seen")
+        await eventually(lambda: ledger.jobs, "the Job is known: no webhook leaves its tombstone here")
         marked = {"metadata": {"annotations": {STOPPED: mark}}}
         await stage.api._send("PATCH", f"/api/v1/namespaces/etl/pods/{name}", marked)
         await job.succeed(0)
