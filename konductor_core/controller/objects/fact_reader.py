@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.controller.watches.gate_subjects import GateSubjects
+from konductor_core.controller.watches.listeners import notify
 from konductor_core.errors import InvalidInput, Unavailable
 from konductor_core.gates import evaluate as gates
 from konductor_core.gates.facts import FACTS, Fact, fact_of
@@ -110,8 +111,7 @@ class FactReader:
     def changed(self, target: ObjectRef) -> None:
         """Report the dependents of an object. Call this for every snapshot of one of Konductor's objects."""
         for dependent in self._dependents.get(target, ()):
-            for listener in self.listeners:
-                listener(dependent)
+            notify(self.listeners, dependent)
 
     async def read(
         self, targets: Iterable[ObjectRef], home: str, *, fresh: bool, may_lack_redis: bool = False

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
+from konductor_core.controller.watches.listeners import notify
 from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.models import SPECS
 from konductor_core.models.gate import REPLICATED
@@ -191,7 +192,7 @@ class Table(Generic[K, V]):
     def followed_by(self, listener: Callable[[K, V | None, V | None], None]) -> Iterator[None]:
         """Call a listener with each present object, and with each change until the block ends."""
         for key, value in tuple(self.items.items()):
-            listener(key, None, value)
+            notify([listener], key, None, value)
         self.listeners.append(listener)
         try:
             yield
@@ -208,8 +209,7 @@ class Table(Generic[K, V]):
         else:
             self.items[key] = value
         if not silently:
-            for listener in self.listeners:
-                listener(key, before, value)
+            notify(self.listeners, key, before, value)
 
     def put_reply(self, key: K, value: V | None, *, earlier: V | None, silently: bool = False) -> None:
         """Store what the API has answered. `earlier` is the item from before the request.

@@ -21,6 +21,7 @@ from konductor_core.controller.pods.waiting.wait_for.reports import OnEnd, WaitR
 from konductor_core.controller.pods.waiting.wait_for.restored_records import RestoredRecords
 from konductor_core.controller.pods.waiting.wait_for.templates import Templates
 from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY, PodState, Verdicts
+from konductor_core.controller.watches.listeners import notify
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.gates.wait_for import is_remembered
 from konductor_core.kube_client import ApiError, ApiUnavailable
@@ -180,8 +181,7 @@ class PodConditions:
 
     def _judge_again(self, key: ObjectRef, delay: float = 0.0) -> None:
         if key in self._followed:
-            for listener in self.listeners:
-                listener(key, delay)
+            notify(self.listeners, key, delay)
 
     def _target_changed(self, key: ObjectRef) -> None:
         followed = self._followed.get(key)

@@ -13,6 +13,7 @@ from math import inf
 from typing import Final, NamedTuple, cast
 
 from konductor_core.controller.objects.fact_reader import FactReader
+from konductor_core.controller.watches.listeners import notify
 from konductor_core.controller.watches.view import GateSubject, Pod, Table, View
 from konductor_core.gates.facts import Fact
 from konductor_core.gates.selections import KnownJob
@@ -259,8 +260,7 @@ class KnownJobs:
             del entries[job.name]
 
     def _changed(self, namespace: str, job: KnownJob) -> None:
-        for listener in self.listeners:
-            listener(namespace, job)
+        notify(self.listeners, namespace, job)
 
     def _note_deletion(self, entry: JobEntry) -> None:
         if entry.exists:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Final, TypeVar
 
 from konductor_core.controller.observability.events import Notices
+from konductor_core.controller.watches.listeners import notify
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Namespace, Table
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing, Scope, api_version
@@ -192,8 +193,7 @@ class WaitRecords:
                 _index(self._witnesses, record.proof.witness, key, value)
                 _index(self._runs, record.run, key, value)
         if after and after.owner and not after.outcome:
-            for listener in self.listeners:
-                listener(family_of(after.owner.ref))
+            notify(self.listeners, family_of(after.owner.ref))
 
 
 def owner_reference(owner: Revision) -> dict[str, str]:
