@@ -20,7 +20,7 @@ KonductorError                 1  error
 │   ├── LeaseLost              6  lease-lost
 │   └── Replaced               6  replaced          the object was reset or created again during a wait
 ├── Superseded                 7  superseded        `onConflict` of a mutex has ended the request for another
-├── Unreadable                 1  unreadable        Redis holds content that Konductor did not write
+├── Unreadable                 1  unreadable        Konductor cannot read what Redis holds
 └── InvalidInput              64  invalid-input
     └── KeyNeeded             64  key-needed        the object is keyed, and neither a key nor a run was named
 
@@ -255,7 +255,7 @@ class Superseded(KonductorError):  # noqa: N818
 
 
 class Unreadable(KonductorError):  # noqa: N818
-    """Redis holds content under a key of Konductor that Konductor did not write."""
+    """Konductor cannot read what Redis holds: another client has written it, or Konductor has a bug."""
 
     code = "unreadable"
 

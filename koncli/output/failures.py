@@ -5,10 +5,11 @@ hint: create it: koncli semaphore create load-concurrency --permits N
 """
 
 import os
+import sys
 from collections.abc import Callable, Iterable, Sequence
 from itertools import takewhile
 
-from koncli.output.formats import Output, print_error
+from koncli.output.formats import Output, message, print_error
 from konductor_core.errors import KonductorError, Unavailable
 
 USAGE = 64
@@ -63,6 +64,8 @@ def for_each(out: Output, actions: Iterable[Callable[[], None]]) -> int:
             raise
         except KonductorError as error:
             if error.message != printed:
+                if wants_traceback(sys.argv[1:]):
+                    print_traceback(error)
                 print_error(error, as_json=out.mode == "json")
             failed, printed = failed or error.exit_code, error.message
     return failed
@@ -70,16 +73,20 @@ def for_each(out: Output, actions: Iterable[Callable[[], None]]) -> int:
 
 def report(error: BaseException, arguments: Sequence[str]) -> int:
     """Print the exception that ended the program; return the exit code."""
+    if wants_traceback(arguments):
+        print_traceback(error)
     if not isinstance(error, KonductorError):
-        error = _unexpected(error, arguments)
+        what = str(error) or "no message"
+        error = KonductorError(f"unexpected {type(error).__name__}: {what}", hint="-v shows where it happened")
     print_error(error, as_json=wants_json(arguments))
     return error.exit_code
 
 
-def _unexpected(error: BaseException, arguments: Sequence[str]) -> KonductorError:
-    if wants_traceback(arguments):
+def print_traceback(error: BaseException) -> None:
+    """Print the traceback of an error that may be a bug of Konductor; nothing for an error with a known cause."""
+    from konductor_core.flows.protocol.unreadable import may_be_bug
+
+    if may_be_bug(error):
         import traceback
 
-        traceback.print_exception(error)
-    what = str(error) or "no message"
-    return KonductorError(f"unexpected {type(error).__name__}: {what}", hint="-v shows where it happened")
+        message("".join(traceback.format_exception(error)).rstrip())

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
+from koncli.output.failures import print_traceback
 from koncli.output.formats import message
 from koncli.ui.access import HEADERS, Access
 from koncli.ui.browser import open_browser
@@ -119,6 +120,7 @@ class Server:
         except web.HTTPException as error:
             response = web.Response(status=error.status, text=f"{error.reason}\n")
         except Exception as error:  # noqa: BLE001 - one page fails, and not the others
+            print_traceback(error)
             text = f"internal error at {request.path}: {type(error).__name__}: {error}"
             message(text)
             response = web.Response(status=500, text=f"{text}\n")

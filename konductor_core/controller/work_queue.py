@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
-from konductor_core.errors import KonductorError, Unavailable
+from konductor_core.errors import Unavailable
+from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import ApiUnavailable
 
 if TYPE_CHECKING:
@@ -251,7 +252,7 @@ class WorkQueue(Generic[K]):
                 log.warning("%s; retrying until it works", text)
             self._outage = text
         elif pace.failures == 1:
-            known = isinstance(error, KonductorError)
+            known = not may_be_bug(error)
             log.warning(
                 "%s: %s; retrying in %.1f s",
                 key,

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from koncli.arguments.parameters import DURATION, HOLDER, PRIORITY, Checked
+from koncli.output.failures import print_traceback
 from koncli.output.formats import print_error
 from konductor_core import __version__
 from konductor_core.errors import InvalidInput, KonductorError, either, instead, quoted
@@ -259,6 +260,7 @@ def _perform_in_keeper(arguments: list[str]) -> int:
 
 def report(error: BaseException) -> int:
     """Print the error that ends the program; returns the exit code."""
+    print_traceback(error)
     if isinstance(error, InvalidInput):
         error.hint = error.hint or "see konductor-sidecar --help"
     elif not isinstance(error, KonductorError):

@@ -76,7 +76,7 @@ def test_an_unreadable_reply_says_what_to_do(fresh_server, client_class):
 
     with pytest.raises(Unreadable, match="barrier/b") as caught:
         asyncio.run(add())
-    assert "create it again" in caught.value.hint
+    assert "docs/redis.md" in caught.value.hint
 
 
 def test_an_error_of_the_callers_own_function_stays_its_own(fresh_server):

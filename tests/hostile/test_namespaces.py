@@ -56,7 +56,7 @@ async def test_an_unreadable_namespace_is_told_in_its_events_and_metrics(any_ser
             assert 'konductor_namespace_failures_total{namespace="evil"}' in metrics
 
 
-async def test_an_object_with_foreign_content_says_so_in_its_status(any_server: Server) -> None:
+async def test_an_object_with_foreign_content_says_so_in_its_status(any_server: Server, caplog) -> None:
     async with Stage(any_server.url) as stage, stage.controller():
         await stage.api.apply(S, "s", {"permits": 1})
         await stage.shown("s", S, available=1)
@@ -65,3 +65,4 @@ async def test_an_object_with_foreign_content_says_so_in_its_status(any_server: 
             client.publish("konductor:{etl}:nudge", "semaphore/s")
         await eventually(lambda: stage.api.condition(S, "s", "Ready")["reason"] == "Unreadable", "its status says so")
         assert stage.api.status(S, "s")["epoch"], "what a restoration needs stays"
+        assert any(record.exc_info for record in caplog.records if record.name.endswith("reconcile"))

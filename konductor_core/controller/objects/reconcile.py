@@ -22,6 +22,7 @@ from konductor_core.controller.watches.view import Resource
 from konductor_core.errors import InvalidInput, Owned, Unreadable
 from konductor_core.explain.live.past_failures import is_past_failure
 from konductor_core.flows.maintenance import upkeep
+from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import Conflict, Forbidden, Missing
 from konductor_core.models import BarrierStatus, GateStatus
 from konductor_core.pods.annotations import CONTROLLER, MIRROR_LABEL
@@ -141,6 +142,9 @@ class Reconciler:
         try:
             status = await self._store.read(resource.key)
         except Unreadable as error:
+            reported = [condition.get("reason") for condition in resource.status.get("conditions", ())]
+            if "Unreadable" not in reported:
+                log.warning("%s: %s", resource.key, error, exc_info=may_be_bug(error))
             return await self._update_status(resource, None, Problem("Unreadable", f"{error}; {error.hint}"))
         try:
             spec = resource.checked_spec()

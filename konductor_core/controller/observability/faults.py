@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import KonductorError, Unavailable
+from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.pods.annotations import CONNECTION_SECRET
 from konductor_core.values.identity import ObjectRef
@@ -60,7 +61,8 @@ class Faults:
         if self._reported.get((namespace, purpose)) == message:
             return
         self._reported[namespace, purpose] = message
-        log.debug("%s: %s", namespace, message, exc_info=error)
+        if may_be_bug(error):
+            log.warning("%s: %s", namespace, message, exc_info=error)
         await self._notices.tell(ObjectRef("Secret", namespace, CONNECTION_SECRET), "", "Unreadable", message)
 
 

@@ -14,6 +14,7 @@ from collections import defaultdict
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import GONE, ApiError, Scope
 
 if TYPE_CHECKING:
@@ -71,14 +72,16 @@ class Reflector:
                     await self._list()
                 await self._watch()
                 failures, logged = 0, ""
-            except Exception as error:  # noqa: BLE001 - no reply may end the controller
+            except Exception as error:  # no reply may end the controller
                 failures += 1
                 status, least = (error.status, error.retry_after) if isinstance(error, ApiError) else (None, 0.0)
                 if status in {GONE, None} or failures > 1:  # after an outage, the server may have an earlier state
                     self._version = ""
                 if status != GONE and str(error) != logged:
                     logged = str(error)
-                    log.warning("watching %s: %s; retrying until it works", self._scope.kind, error)
+                    log.warning(
+                        "watching %s: %s; retrying until it works", self._scope.kind, error, exc_info=may_be_bug(error)
+                    )
             pause = min(LONGEST_PAUSE, SHORTEST_PAUSE * 2.0 ** min(failures, 10))
             await asyncio.sleep(max(least, pause * random.uniform(0.5, 1.0)))
 

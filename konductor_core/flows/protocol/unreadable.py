@@ -1,11 +1,15 @@
-"""Refuse content in Redis that Konductor did not write: users may write anything under the keys of their namespace."""
+"""Reports a reply of Redis that a flow cannot read.
+
+Users may write anything under the keys of their namespace. But a bug of Konductor raises the same exceptions, so the
+error names both causes. It advises no deletion: deleting a sound lock would give that lock a second holder.
+"""
 
 from __future__ import annotations
 
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeVar
 
-from konductor_core.errors import Unreadable, quoted
+from konductor_core.errors import KonductorError, Unreadable, quoted
 from konductor_core.flows.protocol.steps import Answer
 from konductor_core.values.interruptions import reraise_interruption
 
@@ -15,7 +19,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.storage.keys import ObjectKeys
 
-__all__ = ["MISREAD", "reads", "refuse_misread"]
+__all__ = ["MISREAD", "may_be_bug", "reads", "refuse_misread"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -28,16 +32,13 @@ def refuse_misread(error: BaseException, result: object) -> None:
     """Raise `Unreadable` if a flow has ended with `error` because `result`, Redis' last answer, has another form."""
     reraise_interruption(error)
     if isinstance(error, MISREAD) and isinstance(result, Answer):
-        raise Unreadable(
-            f"the object has content in Redis that Konductor did not write: {quoted(str(error))}",
-            hint="delete it with koncli delete, and create it again",
-        ) from error
+        raise _unreadable("the object", error) from error
 
 
 def reads(
     flow: Callable[Concatenate[ObjectKeys, P], Flow[T]],
 ) -> Callable[Concatenate[ObjectKeys, P], Flow[T]]:
-    """Make a flow that reads an object raise `Unreadable` for content that Konductor did not write."""
+    """Make a flow that reads an object raise `Unreadable` if it fails at a reply."""
 
     @wraps(flow)
     def checked(keys: ObjectKeys, /, *args: P.args, **kwargs: P.kwargs) -> Flow[T]:
@@ -45,9 +46,21 @@ def reads(
             return (yield from flow(keys, *args, **kwargs))
         except MISREAD as error:
             reraise_interruption(error)
-            raise Unreadable(
-                f"{keys.id} has content in Redis that Konductor did not write: {quoted(str(error))}",
-                hint=f"delete it and create it again: koncli -n {keys.namespace} delete {keys.id}",
-            ) from error
+            raise _unreadable(keys.id, error) from error
 
     return checked
+
+
+def may_be_bug(error: BaseException) -> bool:
+    """Tell if an exception needs its traceback, because Konductor does not know its cause."""
+    if isinstance(error, Unreadable):
+        return isinstance(error.__cause__, MISREAD)
+    return not isinstance(error, KonductorError)
+
+
+def _unreadable(what: str, error: BaseException) -> Unreadable:
+    return Unreadable(
+        f"{what} has content in Redis that Konductor did not write, or Konductor has a bug: "
+        f"{type(error).__name__}: {quoted(str(error))}",
+        hint="compare its keys with docs/redis.md; if they are sound, report the traceback, which koncli -v shows",
+    )

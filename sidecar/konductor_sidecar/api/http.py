@@ -12,6 +12,7 @@ from http.server import BaseHTTPRequestHandler
 from io import BytesIO
 from typing import TYPE_CHECKING, Any, Final
 
+from koncli.output.failures import print_traceback
 from koncli.output.formats import message
 from konductor_core.errors import KonductorError
 from konductor_sidecar.tasks import end
@@ -219,6 +220,7 @@ class HttpServer:
                     return None
             return answering.result()
         except Exception as error:  # noqa: BLE001 - a bug must not end the keeper
+            print_traceback(error)
             message(f"{request.method} {request.path}: unexpected {type(error).__name__}: {error}")
             document = {"code": "error", "error": f"unexpected {type(error).__name__}: {error}"}
             return Reply(HTTPStatus.INTERNAL_SERVER_ERROR, document)
