@@ -28,6 +28,8 @@ from konductor_core.controller.objects.projection import EVICTS
 from konductor_core.controller.objects.reconcile import Reconciler
 from konductor_core.controller.objects.restore import Restore
 from konductor_core.controller.objects.sweep import Sweep, kinds_in_use, refresh, retry
+from konductor_core.controller.observability.clock import wall_clock_ms
+from konductor_core.controller.observability.condition_waits import longest_waits
 from konductor_core.controller.observability.dependencies import ApiCheck, RedisCheck
 from konductor_core.controller.observability.events import EventWriter, Notices
 from konductor_core.controller.observability.faults import Faults, keep_running
@@ -453,6 +455,10 @@ class Controller:
         self.metrics.without_lease.clear()
         for namespace, count in self.lost_leases.still_running().items() if self.leader.leads else ():
             self.metrics.without_lease.labels(namespace).set(count)
+        self.metrics.condition_waits.clear()
+        if self.leader.leads and (waits := self.conditions.waits()):
+            for series, seconds in longest_waits(self.view.pods.items, waits, wall_clock_ms()).items():
+                self.metrics.condition_waits.labels(*series).set(seconds)
         return self.metrics.text()
 
     def _backlog(self) -> int:

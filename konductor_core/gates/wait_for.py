@@ -73,6 +73,11 @@ class Unmet(NamedTuple):
     has_pods: bool | None = None
     """Of a failed Job: whether pods of it are left. None if that is unknown."""
 
+    @property
+    def may_stay_unmet(self) -> bool:
+        """True if nothing is wrong when the pod never starts: it handles a failure, or follows superseded work."""
+        return self.check.state == "Failed" or self.check.is_superseded
+
     def describe(self, namespace: str) -> str:
         """Return the object and its state, for a pod in this namespace: `job/migrate: Running, 0/1 completions`."""
         check = self.check
@@ -160,7 +165,8 @@ def _named_job(condition: Condition, jobs: Sequence[KnownJob], valid: Container[
     for job in jobs:
         if job.is_terminating or not job.is_deleted:
             return replace(job.fact, is_deleting=job.is_terminating)
-    return None
+    # So does a superseded outcome. A missing Job would raise an alert.
+    return next((job.fact for job in attempts if job.uid in valid and job.fact.is_superseded), None)
 
 
 def _selected_job(condition: Condition, attempts: Sequence[KnownJob], valid: Container[str]) -> tuple[str, Fact] | None:
@@ -259,6 +265,8 @@ def _unmet_selector(
     word = "Running" if any("Running" in job.states for job in jobs.values()) else "Pending"
     if failed:
         word = jobs[failed[0]].word
+    elif all(jobs[name].word == "Suspended" for name in unfinished):
+        word = "Suspended"
     states = [f"{name} is {_word_of(jobs[name])}" for name in (*failed, *unfinished)[:NAMED]]
     done = f"{len(jobs) - len(failed) - len(unfinished)}/{needed} Jobs {condition.wanted.lower()}"
     is_superseded = bool(failed) and all(jobs[name].is_superseded for name in failed)

@@ -142,6 +142,26 @@ def wait_at(kind: Kind, **fields: Any) -> Callable[[Timeline], None]:
     return act
 
 
+def wait_for(time, kind, name, waiter, states):
+    """Let a pod wait for a minute in each of these states."""
+    for minute, state in enumerate(states):
+        time.active.condition_waits.clear()
+        time.active.condition_waits.labels(kind, "etl", name, state, waiter).set(60 * minute)
+        time.pass_by(1)
+
+
+def fail_a_migration(time):
+    wait_for(time, "Job", "migrate", "app", ["failed"])
+
+
+def lose_a_service(time):
+    wait_for(time, "Service", "db", "app", ["stalled"])
+
+
+def hang_in_a_migration(time):
+    wait_for(time, "Job", "migrate", "app", ["ordinary"] * 62)
+
+
 def fail_runs(time: Timeline) -> None:
     time.active.show(Kind.ONCE, "o", failures=0, holders=(), holders_total=0)
     time.pass_by(2)
@@ -203,6 +223,9 @@ INCIDENTS: list[tuple[Callable[[Timeline], None], int, set[str]]] = [
     (fail_a_gate, 1, {"KonductorGateFailed etl/g"}),
     (fail_a_job_that_should_arrive, 3, {"KonductorCannotOpen Barrier etl/b"}),
     (misspell_a_name, 7, {"KonductorUndefined Barrier etl/b"}),
+    (fail_a_migration, 3, {"KonductorWaitBlocked Job etl/migrate"}),
+    (lose_a_service, 16, {"KonductorWaitStalled Service etl/db"}),
+    (hang_in_a_migration, 61, {"KonductorWaitTooLong Job etl/migrate"}),
     (wait_at(Kind.BARRIER, spec={"expected": 2}), 61, {"KonductorNoProgress Barrier etl/x"}),
     (wait_at(Kind.WAITGROUP), 61, {"KonductorNoProgress WaitGroup etl/x"}),
     (wait_at(Kind.GATE), 61, {"KonductorNoProgress Gate etl/x"}),
@@ -267,6 +290,14 @@ def test_hours_of_ordinary_work_are_silent(tmp_path: Path) -> None:
             gauge.set(1)
         time.pass_by(9)
     check(tmp_path, time, dict.fromkeys(range(0, 200, 7), ()))
+
+
+@pytest.mark.extended
+def test_a_night_behind_a_running_job_is_silent_and_a_whole_day_is_not(tmp_path):
+    """Each of the Job's pods takes ten minutes to start."""
+    time = Timeline()
+    wait_for(time, "Job", "load", "batch", (["stalled"] * 10 + ["ordinary"] * 290) * 5)
+    check(tmp_path, time, {**dict.fromkeys(range(9, 1_440, 100), ()), 1_441: ["KonductorWaitTooLong Job etl/load"]})
 
 
 @pytest.mark.extended

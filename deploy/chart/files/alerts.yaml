@@ -107,6 +107,28 @@
   annotations:
     summary: "{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is waited for and does not exist"
     description: "Requests have waited for it for {{ $value | humanizeDuration }}. Its name may be misspelt, or its manifest was not applied."
+- alert: KonductorWaitBlocked
+  expr: max by (kind, namespace, name) (konductor_wait_for_seconds{state="failed"})
+  for: 2m # a corrected Job may follow
+  labels: {severity: warning}
+  annotations:
+    summary: "Pods in {{ $labels.namespace }} wait for {{ $labels.kind }} {{ $labels.name }}, which has failed or cannot be read"
+    description: "They will not start without your help. koncli explain -n {{ $labels.namespace }} shows the cause."
+- alert: KonductorWaitStalled
+  expr: max by (kind, namespace, name) (konductor_wait_for_seconds{state="stalled"})
+  for: 15m
+  labels: {severity: warning}
+  annotations:
+    summary: "Pods in {{ $labels.namespace }} wait for {{ $labels.kind }} {{ $labels.name }}, whose own pods do not become ready"
+    description: "They have waited for {{ $value | humanizeDuration }}. koncli explain -n {{ $labels.namespace }} shows the cause."
+- alert: KonductorWaitTooLong
+  expr: |
+    max by (kind, namespace, name) (konductor_wait_for_seconds{state="ordinary", waiter="app"}) > 3600
+      or max by (kind, namespace, name) (konductor_wait_for_seconds{state="ordinary", waiter="batch"}) > 86400
+  labels: {severity: warning}
+  annotations:
+    summary: "Pods in {{ $labels.namespace }} have waited {{ $value | humanizeDuration }} for {{ $labels.kind }} {{ $labels.name }}"
+    description: "It has not failed, but it may hang. koncli explain -n {{ $labels.namespace }} shows what it does."
 - alert: KonductorNoProgress
   expr: max by (kind, namespace, name) (konductor_stalled_seconds{kind=~"Barrier|WaitGroup|Gate|Once"}) > 3600
   labels: {severity: warning}

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
+from konductor_core.controller.observability.condition_waits import Series
 from konductor_core.controller.observability.object_metrics import OBJECT, ObjectMetrics
 from konductor_core.controller.observability.stalls import Stalls
 
@@ -82,6 +83,12 @@ class Metrics:
             ("namespace",),
         )
         self.unscheduled = gauge("konductor_unscheduled_pods", "Pods that wait unscheduled.")
+        self.condition_waits = gauge(
+            "konductor_wait_for_seconds",
+            "Longest present wait of a pod for a resource in its wait-for. The state is failed, stalled or ordinary. "
+            "The waiter is app if the pod always restarts, and else batch. At most 100 series for each namespace.",
+            Series._fields,
+        )
         self.without_lease = gauge(
             "konductor_pods_without_lease", "Pods that run on after the loss of a lease.", ("namespace",)
         )

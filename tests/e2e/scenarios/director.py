@@ -165,6 +165,10 @@ class Director:
             assert any(self._scrapes), "the controller has no metrics of this scenario"
             check = "alert-after-superseded" if stage.timeline.of(Superseded) else "alert"
             for alert in await asyncio.to_thread(alerts_met, self._scrapes):
+                # Guarantee "Stalled waits produce Events and alerts": "does not become ready within 15 minutes"
+                # Each Job is without a ready pod at first, and `alerts_met` ignores for how long.
+                if alert == "KonductorWaitStalled":
+                    continue
                 # Guarantee "Stalled waits produce Events and alerts": "Each alert fires in its incident"
                 # A waiter that has the room of a hold's next pod is the incident of this alert.
                 if alert != "KonductorDeadlock" or not self._has_deadlocked:

@@ -98,8 +98,9 @@ class LongWaits:
                 statuses.append(status)
         graph = WaitGraph(NamespaceSnapshot(namespace, tuple(statuses), awaited))
         absent = {ref: max(_seconds(graph, wait) for wait in graph.waiting_for(ref)) for ref in graph.absent}
+        optional = {pod.name for pod in awaited.gated if any(unmet.may_stay_unmet for unmet in pod.unmet)}
         for wait in graph.waits():
-            if wait.condition and wait.condition.outlook == "absent":
+            if wait.condition and wait.condition.outlook == "absent" and wait.pod not in optional:
                 absent[wait.ref] = max(absent.get(wait.ref, 0.0), _seconds(graph, wait))
         self._stalls.note_undefined(namespace, absent)
         await self._report(graph)

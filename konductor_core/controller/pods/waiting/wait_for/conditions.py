@@ -108,6 +108,10 @@ class PodConditions:
         """Keep the notes for `koncli explain` in Redis until cancelled."""
         await self._reports.run()
 
+    def waits(self) -> dict[ObjectRef, tuple[Unmet, ...]]:
+        """Return the conditions that each gated pod was last found to wait for."""
+        return {key: self._reports.last_told(key) for key in self._followed}
+
     async def record_jobs(self, pod: Pod, is_waiting: Callable[[], bool]) -> None:
         """Record the outcomes of a pod's Jobs from now on, also while no replica can judge the pod."""
         followed = _Followed(revision=pod.revision)

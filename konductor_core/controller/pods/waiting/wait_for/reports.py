@@ -62,6 +62,11 @@ class WaitReports:
         reason = "WaitBlocked" if is_blocked else "Waiting"
         await self._notices.tell(pod.key, pod.uid, reason, message, identity=identity, is_normal=not is_blocked)
 
+    def last_told(self, key: ObjectRef) -> tuple[Unmet, ...]:
+        """Return the conditions in a pod's last report."""
+        note = self._notes.get(key.namespace, key.name)
+        return note.unmet if note else ()
+
     def forget(self, key: ObjectRef) -> None:
         """Take a pod out of the note of its namespace."""
         self._events.pop(key, None)
