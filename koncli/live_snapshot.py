@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from koncli.follow import AT_ONCE, Follower
 from konductor_core.errors import NotFound, Unreadable
@@ -16,6 +16,9 @@ if TYPE_CHECKING:
     from koncli.follow import Key
     from konductor_core.client import Konductor
     from konductor_core.models import Status
+
+AddPods: TypeAlias = "Callable[[scenes.NamespaceSnapshot], scenes.NamespaceSnapshot]"
+"""Completes a snapshot from the cluster."""
 
 CALM: Final = 0.2
 """Seconds between two reads of one object, however often it changes."""
@@ -35,6 +38,7 @@ class LiveSnapshot:
         *,
         limit: int | None = None,
         rest: float = 0.0,
+        add_pods: AddPods | None = None,
     ) -> None:
         self.follower = Follower(
             client, self._find, self._read, calm=CALM, rest=rest, at_once=AT_ONCE, finish=self._complete
@@ -45,6 +49,7 @@ class LiveSnapshot:
         self._client = client
         self._on_read = on_read
         self._limit = limit
+        self._add_pods = add_pods
         self._objects: dict[Key, tuple[list[Status], int]] = {}
         self._beyond_limit: set[Key] = set()
         self.ahead_ms = 0.0
@@ -63,7 +68,8 @@ class LiveSnapshot:
 
     def _complete(self) -> None:
         began = time.monotonic()
-        self.latest = self._client.driver.run(scenes.complete(self.objects()))
+        snapshot = self._client.driver.run(scenes.complete(self.objects()))
+        self.latest = self._add_pods(snapshot) if self._add_pods else snapshot
         self.ahead_ms = self.latest.awaited.now_ms - began * 1000
 
     def _find(self) -> list[Key]:

@@ -58,7 +58,7 @@ def explain(app: App, subject: str | None) -> None:
     events = f"kubectl -n {app.settings.namespace} get events --field-selector source={CONTROLLER}"
     app.without_redis = f"Events say what unscheduled pods wait for: {events}"
     try:
-        found = app.client().stuck() if subject is None else _explain(app, subject)
+        found = _explain(app, subject)
     except Unavailable:
         if (from_events := _without_secret(app, subject)) is None:
             raise
@@ -66,19 +66,24 @@ def explain(app: App, subject: str | None) -> None:
     _show(app, found)
 
 
-def _explain(app: App, subject: str) -> Explanation:
-    """Ask Redis. Only the cluster knows a workload that has never used Konductor."""
+def _explain(app: App, subject: str | None) -> Explanation | Overview:
+    """Ask Redis. Only the cluster knows the pods and workloads that have never used Konductor."""
+    from koncli.cluster.awaited_pods import PodReader
     from koncli.cluster.workloads import is_workload
-    from konductor_core.explain.live.explanation import explain_idle
+    from konductor_core.explain.live import explanation, overview
+    from konductor_core.flows.reading.scenes import read_with_hosts
 
     client = app.client()
+    snapshot = PodReader(app.cluster).add_pods(client.driver.run(read_with_hosts(client.namespace, subject or "")))
+    if subject is None:
+        return overview.overview(snapshot)
     try:
-        return client.explain(subject)
+        return explanation.explain(snapshot, subject)
     except NotFound:
+        if snapshot.missing_controller:  # then the waits of a workload are unknown
+            raise
         if app.cluster and app.cluster.has_redis and is_workload(app.cluster, client.namespace, subject):
-            whole = client.stuck()
-            if all(cause.type != "controller" for cause in whole.causes):  # else its waits are unknown
-                return explain_idle(subject, whole.namespace, whole.now_ms)
+            return explanation.explain_idle(subject, snapshot.namespace, snapshot.awaited.now_ms)
         raise
 
 

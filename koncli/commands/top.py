@@ -52,7 +52,7 @@ def _print_once(app: App) -> None:
     from koncli.screen.layout import page, plain
     from koncli.screen.sections import head, sections
 
-    board = Board(app.client(whole=True), app.flags)
+    board = Board(app.client(whole=True), app.flags, app.cluster)
     board.follower.read_all()
     picture, now = board.picture(), time.monotonic()
     app.out.show(

@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from koncli.cluster.awaited_pods import PodReader
 from koncli.flags import Flags
 from koncli.live_snapshot import LiveSnapshot
 from koncli.output.commands import with_options
@@ -23,6 +24,7 @@ from konductor_core.values.identity import ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from koncli.cluster.connection import Cluster
     from konductor_core.client import Konductor
     from konductor_core.errors import Unavailable
     from konductor_core.explain.live.causes import Cause
@@ -82,9 +84,9 @@ class Picture:
 class Board:
     """The objects and events of one namespace, as its `follower` reads them."""
 
-    def __init__(self, client: Konductor, flags: Flags | None = None) -> None:
+    def __init__(self, client: Konductor, flags: Flags | None = None, cluster: Cluster | None = None) -> None:
         self._flags = flags or Flags()
-        self._live = LiveSnapshot(client, self._read_rows)
+        self._live = LiveSnapshot(client, self._read_rows, add_pods=PodReader(cluster).add_pods)
         self.follower = self._live.follower
         self._client = client
         self._lock = threading.Lock()

@@ -38,7 +38,7 @@ def run(app: App) -> None:
     first = app.client(whole=True)
     first.objects()  # with the retries of every command; the screen shows later failures immediately
     client = Konductor(settings=first.settings._replace(retries=0))
-    board, waker = Board(client, app.flags), Waker()
+    board, waker = Board(client, app.flags, app.cluster), Waker()
 
     def changed() -> None:
         board.answered()

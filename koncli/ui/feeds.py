@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from koncli.cluster.awaited_pods import PodReader
 from koncli.follow import Feeder
 from koncli.live_snapshot import LiveSnapshot
 from koncli.ui.histories import Histories
@@ -20,6 +21,7 @@ from konductor_core.values.identity import Kind, ObjectRef
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from koncli.cluster.connection import Cluster
     from konductor_core.flows.reading.snapshots import KeysStatus
     from konductor_core.models import Status
 
@@ -41,10 +43,16 @@ KEYS: Final = 50
 class Feed:
     """The objects of one namespace. `on_change` is called in the feed's thread after each change."""
 
-    def __init__(self, client: Konductor, on_change: Callable[[], None]) -> None:
+    def __init__(self, client: Konductor, on_change: Callable[[], None], cluster: Cluster | None = None) -> None:
         self.namespace = client.namespace
         self._client = client
-        self._live = LiveSnapshot(client, lambda key, _: self.histories.changed(*key), limit=OBJECTS, rest=REST)
+        self._live = LiveSnapshot(
+            client,
+            lambda key, _: self.histories.changed(*key),
+            limit=OBJECTS,
+            rest=REST,
+            add_pods=PodReader(cluster).add_pods,
+        )
         self._feeder = Feeder(self._live.follower, client, self._changed, self._lost)
         self._on_change = on_change
         self._lock = threading.Lock()
@@ -124,7 +132,10 @@ class Feeds:
     `on_change` is called with the namespace, in a thread, after each change.
     """
 
-    def __init__(self, connect: Callable[[str], Konductor], on_change: Callable[[str], None]) -> None:
+    def __init__(
+        self, connect: Callable[[str], Konductor], on_change: Callable[[str], None], cluster: Cluster | None = None
+    ) -> None:
+        self._cluster = cluster
         self._connect = connect
         self._on_change = on_change
         self._feeds: dict[str, Feed] = {}
@@ -139,7 +150,7 @@ class Feeds:
             if feed is None:
                 first = self._connect(namespace)
                 client = Konductor(settings=first.settings._replace(retries=0, run=None))
-                feed = self._feeds[namespace] = Feed(client, lambda: self._on_change(namespace))
+                feed = self._feeds[namespace] = Feed(client, lambda: self._on_change(namespace), self._cluster)
                 feed.start()
         try:
             feed.wait()

@@ -69,7 +69,7 @@ class Server:
     def __init__(self, source: Source) -> None:
         self.access = Access()
         self._source = source
-        self._feeds = Feeds(source.connect, self.changed)
+        self._feeds = Feeds(source.connect, self.changed, source.cluster)
         self._pages = Pages(source, self._feeds)
         self._waiting: dict[str, asyncio.Event] = {}
         self._runner: web.AppRunner | None = None

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from koncli.app import App
+    from koncli.cluster.connection import Cluster
     from koncli.ui.uses import Use
     from konductor_core.client import Konductor
 
@@ -27,6 +28,10 @@ class Source(Protocol):
     @property
     def where(self) -> str:
         """The server or the cluster, for people."""
+
+    @property
+    def cluster(self) -> Cluster | None:
+        """The cluster in which Redis is looked for, if any."""
 
     def connect(self, namespace: str) -> Konductor:
         """Return the connection of a namespace. Raises `KonductorError`."""
@@ -51,6 +56,7 @@ class AppSource:
         self._app = app
         self.namespace = app.settings.namespace
         self._settings = app.client(whole=True).settings
+        self.cluster = app.cluster
         self._connected: set[str] = set()
 
     @property

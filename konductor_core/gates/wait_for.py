@@ -74,6 +74,11 @@ class Unmet(NamedTuple):
     """Of a failed Job: whether pods of it are left. None if that is unknown."""
 
     @property
+    def subjects(self) -> list[ObjectRef]:
+        """The object of the condition, or the `jobs` of a selector."""
+        return [self.check.ref._replace(name=job) for job in self.jobs] or [self.check.ref]
+
+    @property
     def may_stay_unmet(self) -> bool:
         """True if nothing is wrong when the pod never starts: it handles a failure, or follows superseded work."""
         return self.check.state == "Failed" or self.check.is_superseded

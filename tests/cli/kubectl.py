@@ -6,6 +6,7 @@ CONTEXT/NAMESPACE     the content of the Secret in a namespace, as JSON
 addresses             JSON: `pod/x:port` or `service/x:port` → port of this machine; an IP address → `pod/x`
 persistentvolumeclaims  JSON: a name → a claim of Redis
 statefulsets,pods     JSON: a name → the StatefulSet of Redis, or a pod
+pods                  JSON: a name → a pod of the namespace
 deployments           JSON: a name → Konductor's Deployment
 documents             JSON: a path of the API → its answer
 refusal               JSON: a word of the arguments → the error of such a call
@@ -122,7 +123,7 @@ def _answer(folder: Path, context: str, arguments: tuple[str, ...]) -> None:
     elif arguments[:2] == ("get", "pods"):
         address = arguments[4].rpartition("=")[2]
         print(_read(folder, "addresses").get(address, ""))  # noqa: T201
-    elif listed := {"deployments", "persistentvolumeclaims", "statefulsets,pods"}.intersection(arguments):
+    elif listed := {"deployments", "persistentvolumeclaims", "statefulsets,pods", "pods"}.intersection(arguments):
         print(json.dumps({"items": [*_read(folder, listed.pop()).values()]}))  # noqa: T201
     elif arguments[:2] == ("get", "namespaces"):
         for path in sorted((folder / context.partition("=")[2]).iterdir()):

@@ -13,10 +13,14 @@ from unittest.mock import Mock
 import pytest
 
 from koncli.cluster.kubectl import _communicate
+from konductor_core.flows.reading import gated_pods
+from konductor_core.gates.wait_for import Unmet
 from konductor_core.storage import acl
 from tests.cli import redis_pods
 from tests.cli.conftest import cli_on
 from tests.cli.kubectl import Kubectl
+from tests.core.explain.live.given import check as condition
+from tests.support.awaited_pods import pod, waiting
 from tests.support.certificates import Authority
 from tests.support.sentinels import SERVICE, SentinelSet
 from tests.support.servers import free_port, until
@@ -421,3 +425,13 @@ def test_doctor_repeats_why_the_controller_does_not_start(cli, kubectl):
     kubectl.write("documents", {"/api/v1/events?fieldSelector=reason%3DForeignRedis": {"items": events}})
     result = cli("doctor", "--context=dev", "-n", "fresh")
     assert (result.code, "the controller does not start: reason 3" in result.out) == (5, True)
+
+
+@pytest.mark.parametrize("command", ["explain", "top"])
+def test_awaited_pods_are_read_from_the_cluster_unless_a_url_names_redis(cli, kubectl, redis, command):
+    unmet = Unmet(condition("Job", "migrate", "Complete", "Pending"), "pending", "Pending")
+    cli.k.driver.run(gated_pods.publish("etl", [gated_pods.GatedPod("web", 1, (unmet,))]))
+    kubectl.write("pods", {"p": pod("p", container=waiting("ErrImagePull"))})
+    assert "ErrImagePull" not in cli.ok(command, "-n", "etl", "--redis-url", redis.url).out
+    assert kubectl.calls == []
+    assert "pod p cannot start: container main: ErrImagePull" in cli.ok(command).out

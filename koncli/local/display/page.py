@@ -33,6 +33,7 @@ class RunSource:
     """The server of a run, and what its manifests announce. The password of an embedded one ends with the run."""
 
     where = "koncli local run"
+    cluster = None
 
     def __init__(
         self, settings: Settings, pipeline: Pipeline, ended: Callable[[], dict[ObjectRef, str]], *, is_embedded: bool

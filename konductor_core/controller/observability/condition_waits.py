@@ -64,7 +64,7 @@ def _state(unmet: Unmet, chains: _Chains) -> State:
         return "failed"
     if check.type in {*REPLICATED, "Service"} or (check.type, check.state) == ("Pod", "Ready"):
         return "stalled"
-    if check.type in {"Job", "Pod"} and unmet.word == "Pending" and chains.queued.isdisjoint(_awaited(unmet)):
+    if check.type in {"Job", "Pod"} and unmet.word == "Pending" and chains.queued.isdisjoint(unmet.subjects):
         return "stalled"
     # A Job that runs or is suspended, a barrier, an approval or a workflow may rightly take hours.
     return "ordinary"
@@ -88,7 +88,7 @@ class _Chains:
             for unmet in waits[key]:
                 if unmet.may_stay_unmet:
                     optional.append(key)
-                for name in names.intersection(_awaited(unmet)):
+                for name in names.intersection(unmet.subjects):
                     self._needs[key].add(name)
                     self._waiters[name].add(key)
         self.optional_pods = self._with_followers(optional)
@@ -119,9 +119,3 @@ def _waits_for_its_turn(pod: Pod) -> bool:
     if pod.phase != "Pending" or pod.containers.stuck or not pod.containers.has_sandbox:
         return False
     return bool(pod.wanted.waits or pod.wanted.acquires)
-
-
-def _awaited(unmet: Unmet) -> list[ObjectRef]:
-    """Return the object of a condition, or the first Jobs that a selector lacks."""
-    target = unmet.check.ref
-    return [target._replace(name=job) for job in unmet.jobs] or [target]

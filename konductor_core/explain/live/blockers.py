@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from contextlib import suppress
-from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 
 from konductor_core.errors import InvalidInput
+from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_in_the_way
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
 from konductor_core.explain.live.participants import counted_as
 from konductor_core.explain.live.past_failures import past_failures
@@ -24,6 +25,7 @@ from konductor_core.explain.live.statuses import (
 )
 from konductor_core.explain.live.waits import Held, Wait
 from konductor_core.flows.reading.obstacles import Obstacle
+from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.gate import WORKLOADS
 from konductor_core.values.guests import split_guest
@@ -37,8 +39,8 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.waits import Vanished
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Failure, Status
+    from konductor_core.values.awaited_pods import Trouble
 
 __all__ = ["Blockers", "Closed", "FailedWork", "Node", "Root", "RootType", "distances"]
 
@@ -65,6 +67,16 @@ RootType = Literal[
     "running",
 ]
 """The types of causes, the worst first. Those after `superseded` may end by themselves."""
+
+_OF_TROUBLE: Final[Mapping[Trouble, RootType]] = {
+    "stuck": "start",
+    "crashing": "start",
+    "failed": "retry",
+    "unready": "running",
+    "gated": "running",
+    "missing": "absent",
+}
+"""The type of a cause by its pod, while the awaited object itself has not failed."""
 
 
 class Closed(NamedTuple):
@@ -219,7 +231,7 @@ class Blockers:
         is_local = len({node.ref.namespace for node in objects}) == 1
         leases = [self.graphs[node.ref.namespace].held.get(node.ref) for node in objects]
         # The reduction has found that one holder can proceed, unless a holder waits for a Job, which it cannot follow.
-        is_reduced = is_local and all(leases) and not any(wait.ref.kind in WORKLOADS for wait in waits)
+        is_reduced = is_local and all(leases) and not any(wait.ref.kind in WITH_PODS for wait in waits)
         if leases and leases[0] and (not waits or is_reduced):
             return self._at("held", objects[0], *leases[0])
         if not waits:
@@ -271,9 +283,25 @@ class Blockers:
                 if target.kind == "Job" and (job := graph.suspended.get(work)):
                     return [self._suspended(graph.namespace, job)]
                 if blockers := self._of_work(graph.namespace, work, target.id):
-                    return blockers
+                    return _one_root_of_each_type(blockers)
+        if condition.outlook == "pending" and (blockers := self._of_pods(graph, condition)):
+            return blockers
         name = f"{check.state} {condition.describe(graph.namespace)}"
+        if condition.outlook == "failed":  # one cause, whether pods await the Job by its name or by its labels
+            name = condition.subjects[0].relative_to(graph.namespace)
         return [self._root(_root_type(condition), graph.namespace, name, condition)]
+
+    def _of_pods(self, graph: WaitGraph, condition: Unmet) -> list[Node]:
+        """Return what is wrong with the pods of an object that may yet meet a condition, as the cluster shows it."""
+        pod = pod_in_the_way(graph, condition)
+        if pod is None:
+            return []
+        if waits := own_waits(graph, condition, pod):
+            return [*waits]
+        if condition.check.namespace == graph.namespace and (obstacle := graph.obstacles.get(pod.name)):
+            return [self._hindered(graph.namespace, obstacle)]
+        name = f"{condition.check.namespace} {pod.name or condition.check.name}"
+        return [self._root(_OF_TROUBLE[pod.trouble], graph.namespace, name, condition)]
 
     def _of_failed(self, work: FailedWork) -> list[Node]:
         ref, name, failure = work
@@ -459,6 +487,7 @@ class Blockers:
                 yield self._suspended(gate.namespace, job)
             else:
                 blockers = self._of_work(target.namespace, target.name, target.id) if target.kind in WORKLOADS else []
+                blockers = blockers or self._of_pods(self.graphs[gate.namespace], Unmet(condition, "pending"))
                 yield from blockers or [self._at("unknown", closed)]
         if not conditions:
             yield self._at("unknown" if gate.phase == "Open" else "stopped", closed)
@@ -480,6 +509,14 @@ def _located(namespace: str, name: str) -> tuple[str, str]:
     """Return the namespace and the own name of a pod or holder that is called so in `namespace`."""
     guest, own = split_guest(name)
     return guest or namespace, own
+
+
+def _one_root_of_each_type(nodes: list[Node]) -> list[Node]:
+    """Keep the first of the replicas that cannot start: one repair helps them all."""
+    firsts: dict[object, Node] = {}
+    for node in nodes:
+        firsts.setdefault(node.type if isinstance(node, Root) else node, node)
+    return [*firsts.values()]
 
 
 def _root_type(condition: Unmet) -> RootType:

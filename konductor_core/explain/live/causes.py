@@ -12,6 +12,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, get_args
 
 from konductor_core.explain.live import sentences
+from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
 from konductor_core.explain.live.deadlock import Deadlock
 from konductor_core.explain.live.remedies import Remedy
@@ -264,7 +265,9 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  # noq
         case Vanished():
             return sentences.vanished(graph, first)
         case Unmet():
-            return f"{first.check.ref.relative_to(root.namespace)} {sentences.not_met(first)}"
+            text = f"{first.check.ref.relative_to(root.namespace)} {sentences.not_met(first)}"
+            pod = pod_in_the_way(graph, first)
+            return f"{text}: {pod.text}" if pod else text
         case Shortage():
             return f"the hold {root.name} keeps its locks and waits for room: {sentences.without_room(first)}"
     return _described_object(graph, root, first, others)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from konductor_core.explain.live import sentences
+from konductor_core.explain.live.awaited_pods import own_waits, pod_in_the_way
 from konductor_core.explain.live.participants import counted_as
 from konductor_core.explain.live.statuses import outstanding, unmet
 from konductor_core.flows.reading.obstacles import printable
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Held, Wait
+    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 
@@ -158,13 +160,7 @@ class Chain:
         """List what keeps an object from being free, or from opening."""
         status = self._graph.statuses.get(ref)
         if (condition := self._graph.condition_on(ref)) and self._is_new(ref):
-            self.obstacles([obstacle.who for obstacle in self._graph.refused_for(ref)], depth)
-            for name in (
-                (condition.jobs or (ref.name if ref.kind in {"Job", "Pod"} else ref.id,))
-                if ref.kind in WORKLOADS
-                else ()
-            ):
-                self._follow_workload(name, depth)
+            self._behind_condition(ref, condition, depth)
         if status is None or not self._is_new(ref):
             return
         self.obstacles(self._hindered(status), depth)
@@ -181,6 +177,16 @@ class Chain:
                     self._follow(member, depth)
             case GateStatus():
                 self._conditions(status, depth)
+
+    def _behind_condition(self, ref: ObjectRef, condition: Unmet, depth: int) -> None:
+        """Follow the object of a `wait-for` to the refusals and the waits of its own pods."""
+        self.obstacles([obstacle.who for obstacle in self._graph.refused_for(ref)], depth)
+        if ref.kind in WORKLOADS:
+            for name in condition.jobs or (ref.name if ref.kind in {"Job", "Pod"} else ref.id,):
+                self._follow_workload(name, depth)
+        elif pod := pod_in_the_way(self._graph, condition):
+            for wait in own_waits(self._graph, condition, pod)[:1]:
+                self._follow(wait.holder, depth)
 
     def _follow_workload(self, name: str, depth: int) -> None:
         holders = sorted(self._graph.names().get(name, ()))

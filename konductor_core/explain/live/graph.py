@@ -60,6 +60,7 @@ class WaitGraph:
         self.unread = scene.unread
         self.missing_controller = scene.missing_controller
         self.failed_waits = scene.failed_waits
+        self.awaited_pods = scene.awaited_pods
         self.hosts = [WaitGraph(host) for host in scene.hosts]
         self._unknown_pods = scene.unknown_pods
         self.obstacles = {each.who: each for each in scene.awaited.obstacles}
@@ -77,11 +78,13 @@ class WaitGraph:
         self._add_awaited(scene.awaited)
         self._by_name: dict[str, list[Wait]] = defaultdict(list)
         self._by_request: dict[str, list[Wait]] = defaultdict(list)
+        self._by_pod: dict[str, list[Wait]] = defaultdict(list)
         self._held_by: dict[str, list[Held]] = defaultdict(list)
         for wait in self.waits():
             for name in {wait.holder, wait.root}:
                 self._by_name[name].append(wait)
             self._by_request[wait.request].append(wait)
+            self._by_pod[wait.actor].append(wait)
         for each in self.leases():
             for name in {each.holder, each.root}:
                 self._held_by[name].append(each)
@@ -304,6 +307,10 @@ class WaitGraph:
     def waits_of(self, holder: str) -> list[Wait]:
         """Return a holder's waits, and those of commands that it runs."""
         return self._by_name.get(holder, [])
+
+    def waits_of_pod(self, pod: str) -> list[Wait]:
+        """Return the waits of a pod, under any holder's name."""
+        return self._by_pod.get(pod, [])
 
     def held_by(self, holder: str) -> list[Held]:
         """Return a holder's leases, and those of commands that it runs."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
+from konductor_core.explain.live.awaited_pods import WITH_PODS
 from konductor_core.explain.live.caps import cap_of, terms
 from konductor_core.explain.live.statuses import is_lock, is_superseded, unmet
 from konductor_core.explain.live.waits import is_bound
@@ -12,7 +13,7 @@ from konductor_core.flows.reading.obstacles import printable
 from konductor_core.gates.evaluate import present_state
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
-from konductor_core.models.gate import AMOUNTS, WORKLOADS, GateStatus
+from konductor_core.models.gate import AMOUNTS, GateStatus
 from konductor_core.models.once import OnceStatus
 from konductor_core.models.pauses import describe_slots
 from konductor_core.models.permits import PermitStatus
@@ -501,7 +502,7 @@ def _step(step: Step) -> str:
         return f"{head}, which {step.blocker} holds, and takes up the room that this hold needs ({why})"
     if step.how == "quota" and step.ref.kind not in set(Kind):
         return f"{head}, and the waiting pods fill the quota that {step.blocker} needs for its pods ({step.detail})"
-    if step.ref.kind in WORKLOADS:
+    if step.ref.kind in WITH_PODS:
         return f"{head}, which needs {step.blocker} to start"
     if step.ref != step.wait.ref:
         head += f", which needs {step.ref.id}"

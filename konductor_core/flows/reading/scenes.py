@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.flows.reading.shortages import Shortage
     from konductor_core.models import Listener, Status, Waiter
+    from konductor_core.values.awaited_pods import AwaitedPod
     from konductor_core.values.origins import Origin
 
 __all__ = [
@@ -105,6 +106,8 @@ class NamespaceSnapshot:
     origins: dict[str, Origin] = field(default_factory=dict)
     missing_controller: str = ""
     """The namespace of the controllers, if none of them leads."""
+    awaited_pods: dict[ObjectRef, tuple[AwaitedPod, ...]] = field(default_factory=dict)
+    """By awaited Job, workload or Service. Redis does not have them: koncli adds them if it may read the cluster."""
 
 
 def read_scene(

@@ -338,10 +338,10 @@ def _origin(pod: KubePod, attempt: Attempt | None) -> Origin:
     elif kind not in {"Deployment", "ReplicaSet", "ReplicationController", "DaemonSet"}:
         kind, name = "Pod", pod.name  # the pods of a StatefulSet or a workflow do not replace each other
     arrivals = _chosen_arrivals(attempt) if attempt else ()
-    return Origin(kind, name, pod.index, arrivals, pod.created_ms, uid=pod.uid, owners=_owners(pod))
+    return Origin(kind, name, pod.index, arrivals, pod.created_ms, uid=pod.uid, owners=owners_of(pod))
 
 
-def _owners(pod: KubePod) -> tuple[str, ...]:
+def owners_of(pod: KubePod) -> tuple[str, ...]:
     """Return the controller of a pod unless that is a Job, and the owners above it that the pod's labels name."""
     kind, name = pod.controller.get("kind", ""), pod.controller.get("name", "")
     owners = [f"{kind.lower()}/{name}"] if kind not in {"", "Job"} else []

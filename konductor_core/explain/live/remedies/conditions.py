@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.blockers import FailedWork
 from konductor_core.explain.live.remedies.failed_work import logs_of_job, reopening, rerun, rerun_of_job
+from konductor_core.explain.live.remedies.pods import look_at_pod, of_awaited_pod
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, koncli, kubectl, reopen_command
 from konductor_core.explain.live.statuses import failures, unmet
 from konductor_core.models.failures import command_line
@@ -34,9 +36,7 @@ _IN_MANIFEST: Final = "change the manifest, and replace the waiting pods or thei
 
 def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:
     """Yield the steps towards a condition of `wait-for`. The pods start by themselves afterwards."""
-    target = condition.check.ref
-    if condition.jobs:
-        target = target._replace(name=condition.jobs[0])
+    target, pod = condition.subjects[0], pod_in_the_way(graph, condition)
     if condition.check.remedy:
         yield Remedy(condition.check.remedy)
     elif is_selector(target.name):
@@ -57,12 +57,20 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:
         yield Remedy(f"if the name is wrong, {_IN_MANIFEST}")
     elif condition.outlook == "failed" and target.kind == "Job":
         yield from _of_failed_job(graph, target, condition)
+    elif pod:
+        yield from of_awaited_pod(target, pod)
     else:
         yield Remedy(f"see why {target.id} is not {condition.check.state}", describe(target), "inspect")
+        if (target.kind, condition.word) == ("Job", "Pending") and target not in graph.awaited_pods:
+            pods = command_line("kubectl", "-n", target.namespace, "get", "pods", f"--selector=job-name={target.name}")
+            yield Remedy("see why its pods do not run", pods, "inspect")
 
 
 def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Iterator[Remedy]:
-    yield logs_of_job(graph, target, f"see how {target.id} has ended", has_pods=condition.has_pods)
+    if pod := pod_in_the_way(graph, condition):
+        yield look_at_pod(target.namespace, pod)
+    else:
+        yield logs_of_job(graph, target, f"see how {target.id} has ended", has_pods=condition.has_pods)
     text = f"replace {target.id} with a corrected Job, or roll out a release that waits for another Job"
     if condition.jobs:
         text = f"replace {target.id} with a corrected Job, or delete it if another selected Job does its work"

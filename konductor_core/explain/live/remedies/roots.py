@@ -23,6 +23,7 @@ from konductor_core.explain.live.remedies.locks import (
     releasing_by_force,
     resuming_slots,
 )
+from konductor_core.explain.live.remedies.pods import starting_one
 from konductor_core.explain.live.remedies.remedy import Remedy, koncli, kubectl
 from konductor_core.explain.live.waits import Wait
 from konductor_core.models import (
@@ -183,6 +184,7 @@ def _of_deadlock(graph: WaitGraph, deadlock: Deadlock) -> Iterator[Remedy]:
         yield from of_holders(graph, leases, "")
     else:
         yield Remedy("change the order of these waits; koncli check finds such cycles in manifests")
+        yield from starting_one(graph, [step.wait for step in steps])
     yield from raising(graph, [step.wait for step in steps if step.how in {"holds", "ahead"}])
 
 

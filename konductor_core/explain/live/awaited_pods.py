@@ -1,0 +1,57 @@
+"""Follows a condition on a Job, a workload or a Service to the pod that matters."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, get_args
+
+from konductor_core.explain.live.statuses import unmet
+from konductor_core.gates.wait_for import Unmet
+from konductor_core.models.gate import WORKLOADS, GateStatus
+from konductor_core.values.awaited_pods import AwaitedPod, Trouble
+
+if TYPE_CHECKING:
+    from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.live.waits import Wait
+    from konductor_core.flows.reading.scenes import NamespaceSnapshot
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["WITH_PODS", "own_waits", "pod_in_the_way", "targets_with_pods"]
+
+WITH_PODS: Final = WORKLOADS | {"Service"}
+
+
+def targets_with_pods(snapshot: NamespaceSnapshot) -> list[ObjectRef]:
+    """Return the objects whose pods may explain a wait, of `wait-for` or for a gate."""
+    conditions = [condition for pod in snapshot.awaited.gated for condition in pod.unmet]
+    for gate in snapshot.statuses:
+        if isinstance(gate, GateStatus) and gate.phase == "Waiting" and gate.waiting:
+            conditions += [Unmet(check, "pending") for check in unmet(gate)]
+    return [*dict.fromkeys(target for condition in conditions for target in _targets(condition))]
+
+
+def _targets(condition: Unmet) -> list[ObjectRef]:
+    # The pods of another run's Job explain nothing, and neither do the failed attempts of a Job that has succeeded.
+    is_up_to_pods = condition.outlook == "pending" or condition.word == "Failed"
+    if condition.check.type in WITH_PODS and is_up_to_pods and not condition.check.remedy:
+        return condition.subjects
+    return []
+
+
+def pod_in_the_way(graph: WaitGraph, condition: Unmet) -> AwaitedPod | None:
+    """Return the pod that says most about an unmet condition, if the cluster was read.
+
+    A pod that waits itself comes last. While another pod of a Service is starting, such a wait is no deadlock.
+    """
+    pods = [pod for target in _targets(condition) for pod in graph.awaited_pods.get(target, ())]
+
+    def rank(pod: AwaitedPod) -> tuple[bool, int]:
+        return bool(own_waits(graph, condition, pod)), get_args(Trouble).index(pod.trouble)
+
+    return min(pods, key=rank, default=None)
+
+
+def own_waits(graph: WaitGraph, condition: Unmet, pod: AwaitedPod) -> list[Wait]:
+    """Return what the pod behind a condition waits for. The graph has no waits of other namespaces."""
+    if condition.check.namespace != graph.namespace or pod.trouble not in {"gated", "unready"}:
+        return []
+    return graph.waits_of_pod(pod.name)

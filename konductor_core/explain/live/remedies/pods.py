@@ -1,0 +1,62 @@
+"""The steps for the pods behind an awaited Job, workload or Service."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Final
+
+from konductor_core.explain.live.remedies.remedy import Remedy, kubectl
+from konductor_core.models.failures import command_line
+from konductor_core.pods.annotations import SCHEDULING_GATE
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.live.waits import Wait
+    from konductor_core.values.awaited_pods import AwaitedPod
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["look_at_pod", "of_awaited_pod", "starting_one"]
+
+_WITHOUT_GATE: Final = {"spec": {"schedulingGates": [{"name": SCHEDULING_GATE, "$patch": "delete"}]}}
+
+
+def look_at_pod(namespace: str, pod: AwaitedPod) -> Remedy:
+    """Return the look at the log of the container that has failed, or else at the pod's Events."""
+    if not pod.container:
+        return Remedy(f"see the Events of pod {pod.name}", kubectl(namespace, "describe", "pod", pod.name), "inspect")
+    words = ["kubectl", "-n", namespace, "logs", f"pod/{pod.name}", "-c", pod.container]
+    if pod.has_restarted:
+        words.append("--previous")
+    return Remedy(f"see why container {pod.container} has exited", command_line(*words), "logs")
+
+
+def of_awaited_pod(target: ObjectRef, pod: AwaitedPod) -> Iterator[Remedy]:
+    """Yield the steps for the pod that keeps a target from meeting a condition."""
+    if pod.trouble == "missing":
+        workloads = kubectl(target.namespace, "get", "deployments,statefulsets")
+        yield Remedy("see whether its workload exists, and has replicas", workloads, "inspect")
+        yield Remedy(f"apply or scale up the workload behind {target.id}, or correct the Service's selector")
+        return
+    yield look_at_pod(target.namespace, pod)
+    correction = "replace its Job with a corrected one" if target.kind == "Job" else "correct its manifest"
+    if pod.trouble == "stuck":
+        yield Remedy(f"provide what pod {pod.name} lacks, or {correction}")
+    elif pod.trouble == "crashing":
+        yield Remedy(f"remove the cause of the crash of pod {pod.name}, or {correction}")
+
+
+def starting_one(graph: WaitGraph, circle: Iterable[Wait]) -> Iterator[Remedy]:
+    """Yield the override that starts one pod in a circle of `wait-for`.
+
+    The pod must be known to take no locks: its scheduling gate may be all that keeps it from running without them.
+    """
+    for wait in circle:
+        origin = graph.origins.pods.get(wait.pod)
+        if wait.condition and origin and not origin.locks:
+            patch = json.dumps(_WITHOUT_GATE, separators=(",", ":"))
+            command = command_line("kubectl", "-n", graph.namespace, "patch", f"pod/{wait.pod}", "-p", patch)
+            risk = f"it skips its waits, and starts without {wait.ref.id}"
+            yield Remedy(f"start {wait.pod} now, and the others follow", command, "override", risk)
+            return

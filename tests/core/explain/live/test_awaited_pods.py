@@ -1,0 +1,142 @@
+"""From an awaited Job, workload or Service to the pod that matters."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from koncli.cluster.awaited_pods import PodReader
+from konductor_core.explain.live.explanation import explain
+from konductor_core.explain.live.overview import overview
+from konductor_core.flows.reading.gated_pods import GatedPod
+from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.gates.wait_for import Unmet
+from konductor_core.values.origins import Origin
+from tests.core.explain.live.given import check, gate
+from tests.support.awaited_pods import exited, pod, service, waiting
+from tests.support.scenes import NOW, commands
+
+RUNS = {"state": {"running": {}}}
+NO_IMAGE = waiting("ImagePullBackOff", "app:9 not found")
+READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+GATED = {"schedulingGates": [{"name": "konductor.io/wait"}]}
+NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "Insufficient cpu"}
+
+
+def pending(kind, name, **more):
+    return Unmet(check(kind, name, "Complete" if kind == "Job" else "Ready", "Pending", **more), "pending", "Pending")
+
+
+def snapshot(waits, pods, *, events=(), statuses=(), origins=None):
+    """With None for `pods`, the user may not list them."""
+    lists = {"pods": pods, "services": [service("db"), service("web")], "events": events}
+    cluster = SimpleNamespace(has_redis=True, get=lambda _, kind, *__: {} if pods is None else {"items": lists[kind]})
+    gated = tuple(GatedPod(name, NOW - 5_000, (unmet,)) for name, unmet in waits.items())
+    return PodReader(cluster).add_pods(
+        NamespaceSnapshot("etl", statuses, Awaited(NOW, gated=gated), origins=origins or {})
+    )
+
+
+@pytest.mark.parametrize(
+    "state, event, kind, text, look",
+    [
+        ({"container": NO_IMAGE}, "", "start", "ImagePullBackOff: app:9 not found", "describe pod p"),
+        ({"container": waiting("CreateContainerConfigError", "no secret")}, "", "start", "no secret", "describe pod p"),
+        ({"container": waiting("ContainerCreating")}, "FailedMount", "start", "cannot start: why", "describe pod p"),
+        ({"container": waiting("ContainerCreating")}, "", "running", "is starting", "describe pod p"),
+        ({"conditions": [NO_NODE]}, "", "start", "cannot be scheduled: Insufficient cpu", "describe pod p"),
+        ({"container": RUNS}, "Unhealthy", "running", "runs, but is not ready: why", "describe pod p"),
+        ({"container": RUNS}, "FailedMount", "running", "runs, but is not ready", "describe pod p"),
+        ({"container": {"state": exited(137, "OOMKilled")}}, "", "start", "137 (OOMKilled)", "logs pod/p -c main"),
+        ({"container": waiting("CrashLoopBackOff") | {"lastState": exited(0)}}, "", "start", "code 0", "-c main"),
+        ({"container": RUNS | {"lastState": exited(3)}}, "", "start", "code 3", "-c main --previous"),
+        ({"initContainerStatuses": [{"name": "init", "state": exited(2)}]}, "", "start", "code 2", "-c init"),
+        ({"initContainerStatuses": [{"name": "init", "state": exited(0)}]}, "", "running", "is starting", "pod p"),
+    ],
+)
+def test_each_trouble_of_a_pod_is_named_with_the_command_that_shows_more(state, event, kind, text, look):
+    events = [{"reason": event, "message": "why", "involvedObject": {"uid": "p"}}]
+    found = explain(
+        snapshot({"w": pending("Service", "db")}, [pod("p", "StatefulSet/db", **state)], events=events), "w"
+    )
+    (cause,) = found.causes
+    assert (cause.type, cause.needs_action) == (kind, kind == "start")
+    assert cause.text.endswith(text)
+    assert commands(found)[0].endswith(look)
+
+
+@pytest.mark.parametrize(
+    "unmet, owner",
+    [
+        (pending("Job", "db"), "Job/db"),
+        (pending("Job", "[a=b]")._replace(jobs=("fine", "db")), "Job/db"),
+        (pending("Job", "db", namespace="other"), "Job/db"),
+        (pending("Deployment", "db"), "Deployment/db"),
+        (pending("StatefulSet", "db"), "StatefulSet/db"),
+        (pending("DaemonSet", "db"), "DaemonSet/db"),
+        (pending("Service", "db"), "Deployment/db"),
+        (pending("Pod", "p"), "Deployment/db"),
+    ],
+)
+def test_each_kind_leads_to_its_broken_pod_and_to_no_other(unmet, owner):
+    pods = [
+        pod("a-stranger", f"{owner}2", container=NO_IMAGE),
+        pod("deleted", owner, container=NO_IMAGE, metadata={"deletionTimestamp": "2027-01-01T00:00:00Z"}),
+        pod("healthy", owner, **READY),
+        pod("new", owner),
+        pod("p", owner, container=NO_IMAGE),
+    ]
+    (cause,) = overview(snapshot({"w": unmet}, pods)).causes
+    assert ": pod p cannot start" in cause.text
+    assert cause.remedies[0].command == f"kubectl -n {unmet.check.namespace} describe pod p"
+    assert "job/fine" not in cause.remedies[1].text
+
+
+def test_all_ways_to_wait_for_one_pod_are_one_cause():
+    waits = {"a": pending("Service", "db"), "b": pending("StatefulSet", "db")}
+    statuses = (gate("g", check("StatefulSet", "db", "Ready")),)
+    (cause,) = overview(snapshot(waits, [pod("p", "StatefulSet/db", container=NO_IMAGE)], statuses=statuses)).causes
+    assert {victim.name for victim in cause.blocks} == {"a", "b", "w"}
+
+
+def test_a_failed_job_has_its_exit_code_until_a_new_pod_runs():
+    failed = pod("p", phase="Failed", container={"state": exited(4)})
+    named = Unmet(check("Job", "migrate", "Complete", "Failed"), "failed", "Failed")
+    selected = named._replace(check=check("Job", "[a=b]", "Complete"), jobs=("migrate",))
+    (cause,) = overview(snapshot({"a": named, "b": selected}, [failed])).causes
+    assert cause.text.endswith("pod p has failed: container main exited with code 4")
+    for pods, kind in ([failed], "retry"), ([failed, pod("q", **READY)], "running"):
+        (cause,) = overview(snapshot({"w": pending("Job", "migrate")}, pods)).causes
+        assert (cause.type, "code 4" in cause.text) == (kind, kind == "retry")
+
+
+@pytest.mark.parametrize("pods, is_said", [([], True), (None, False)])
+def test_a_service_is_said_to_have_no_pods_only_if_they_were_listed(pods, is_said):
+    (cause,) = overview(snapshot({"w": pending("Service", "db")}, pods)).causes
+    assert ("no pod has the labels app=db" in cause.text, cause.needs_action) == (is_said, is_said)
+
+
+def test_without_the_cluster_a_command_shows_the_pods_of_a_pending_job():
+    found = explain(snapshot({"w": pending("Job", "migrate")}, None), "w")
+    assert "kubectl -n etl get pods --selector=job-name=migrate" in commands(found)
+
+
+def cold_start(*more_pods, with_locks=()):
+    apps = {"web-1": "web", "web-2": "web", "db-1": "db", "db-2": "db"}
+    waits = {name: pending("Service", "db" if app == "web" else "web") for name, app in apps.items()}
+    origins = {name: Origin("Deployment", app, locks=("mutex/m",) * (app in with_locks)) for name, app in apps.items()}
+    pods = [pod(name, f"Deployment/{app}", spec=GATED) for name, app in apps.items()]
+    return snapshot(waits, [*pods, *more_pods], origins=origins)
+
+
+@pytest.mark.parametrize("with_locks, started", [(["web"], ["pod/db-1"]), (["db"], ["pod/web-1"]), (["web", "db"], [])])
+def test_apps_that_wait_for_each_others_service_are_one_deadlock_that_a_pod_without_locks_ends(with_locks, started):
+    found = explain(cold_start(with_locks=with_locks), "deployment/web")
+    (cause,) = found.causes
+    assert "web-1 waits for service/db, which needs db-1 to start" in cause.text
+    assert found.deadlock
+    assert [remedy.command.split()[4] for remedy in cause.remedies if remedy.command] == started
+
+
+def test_a_pod_that_is_starting_ends_that_deadlock():
+    (cause,) = overview(cold_start(pod("db-3", "Deployment/db"))).causes
+    assert (cause.type, cause.text.endswith("pod db-3 is starting")) == ("running", True)
