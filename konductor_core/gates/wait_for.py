@@ -105,7 +105,12 @@ def ended_waits(before: Sequence[Unmet], after: Sequence[Unmet], namespace: str,
     """Return the waits of a pod in this namespace that have ended between two judgements."""
     left = {unmet.check.ref for unmet in after}
     ended = [unmet for unmet in before if unmet.check.ref not in left]
-    return [PastWait(unmet.check.ref.relative_to(namespace), now_ms, "".join(unmet.jobs[:1])) for unmet in ended]
+    return [
+        PastWait(
+            unmet.check.ref.relative_to(namespace), now_ms, "".join(unmet.jobs[:1]), may_stay_unmet=unmet.may_stay_unmet
+        )
+        for unmet in ended
+    ]
 
 
 def subject_of(unmet: Unmet) -> tuple[object, ...]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_in_the_way
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
+from konductor_core.explain.live.expired_waits import ExpiredWaits, LastPod
 from konductor_core.explain.live.participants import counted_as
 from konductor_core.explain.live.past_failures import past_failures
 from konductor_core.explain.live.statuses import (
@@ -102,9 +103,10 @@ class Root(NamedTuple):
     name: str
 
 
-Node: TypeAlias = "Wait | Closed | FailedWork | Held | Obstacle | Root"
+Node: TypeAlias = "Wait | Closed | FailedWork | LastPod | Held | Obstacle | Root"
 Evidence: TypeAlias = (
-    "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Vanished | Held | Closed | Unmet | str"
+    "Deadlock | FailedWork | Obstacle | Shortage | SuspendedJob | FinishedPod | Vanished | Held | Closed | Unmet"
+    " | LastPod | str"
 )
 
 
@@ -138,7 +140,10 @@ class Blockers:
         failed = [work for work in failed if work.ref not in past]
         broken = [closed for closed in broken if closed.ref not in past]
         refused = [obstacle for obstacle in home.obstacles.values() if obstacle.webhook]
-        self.add([*home.waits(), *waits, *failed, *holds, *broken, *map(Closed, home.crashed_runners), *refused])
+        self._expired = ExpiredWaits(home)
+        expired = [victim for victim in self._expired.victims.values() if not self._expired.is_past(victim)]
+        crashed = map(Closed, home.crashed_runners)
+        self.add([*home.waits(), *waits, *failed, *holds, *broken, *crashed, *refused, *expired])
 
     def _index(self, graph: WaitGraph) -> None:
         for wait in graph.waits():
@@ -250,6 +255,8 @@ class Blockers:
                 return self._of_wait(node)
             case FailedWork():
                 return self._of_failed(node)
+            case LastPod():
+                return [*self._of_expired_wait(node)]
             case Closed() if is_superseded(self.status(node.ref)):
                 return [*self._of_superseded(node)] or [self._at("superseded", node)]
             case Closed():
@@ -322,6 +329,13 @@ class Blockers:
         if earlier := [*self._failed_before(self.graphs[ref.namespace], failure)]:
             return earlier
         return [self._root("retry" if failure.has_tries_left else "failed", ref.namespace, failure.job or name, work)]
+
+    def _of_expired_wait(self, victim: LastPod) -> Iterator[Node]:
+        for pod in self._expired.causes(victim):
+            if reports := self.graphs[self._home].failures_of(pod.origin.name):
+                yield from (FailedWork(ref, failure.shown, failure) for ref, failure in reports)
+            else:
+                yield self._root("failed", self._home, f"job/{pod.origin.name}", pod)
 
     def _failed_before(self, graph: WaitGraph, victim: Failure) -> Iterator[Node]:
         """Yield the failures that have kept a pod from starting: of the Jobs in its `wait-for`, and of its hold."""

@@ -15,6 +15,7 @@ from konductor_core.explain.live import sentences
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
 from konductor_core.explain.live.deadlock import Deadlock
+from konductor_core.explain.live.expired_waits import LastPod
 from konductor_core.explain.live.remedies import Remedy
 from konductor_core.explain.live.remedies.conditions import meeting
 from konductor_core.explain.live.remedies.failed_work import ending_waits, recovery, without_waiters
@@ -160,7 +161,7 @@ class Diagnosis:
         evidence: list[Any] = [*dict.fromkeys(blockers.evidence[root])]
         evidence.sort(key=_is_refusal)
         behind = distances([root], blockers.blocks)
-        refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle)]
+        refs = [node.ref for node in behind if not isinstance(node, Root | Obstacle | LastPod)]
         statuses = [*filter(None, (blockers.status(node.ref) for node in behind if isinstance(node, Closed)))]
         failed = [node for node in behind if isinstance(node, FailedWork) and node not in evidence]
         blocks = self._victims(root, {node: steps for node, steps in behind.items() if node not in evidence})
@@ -219,9 +220,11 @@ class Diagnosis:
                 name = self._graph.origins.of(pod).group
             elif isinstance(node, FailedWork) and (node.failure or self._group(node) not in reported):
                 pod, name = node.name, self._group(node)
+            elif isinstance(node, LastPod):
+                pod, name = node.name, node.origin.group
             else:
                 continue
-            pods[name][pod] = isinstance(node, FailedWork)
+            pods[name][pod] = not isinstance(node, Wait)
             steps.setdefault(name, distance)
         stages = {distance: stage for stage, distance in enumerate(sorted(set(steps.values())), 1)}
         return tuple(
@@ -260,6 +263,8 @@ def _described(graph: WaitGraph, root: Root, evidence: list[Any]) -> str:  # noq
             failures = [work.failure for work in evidence]
             hold = graph.superseded_record(failures[0].hold) or graph.interruption_of(failures[0])
             return sentences.failed(failures, hold)
+        case LastPod():
+            return sentences.last_pod(first)
         case SuspendedJob() | FinishedPod():
             return sentences.idle(first._replace(name=root.name))
         case Vanished():

@@ -14,6 +14,7 @@ from konductor_core.explain.live.caps import cap_of
 from konductor_core.explain.live.causes import Cause, Diagnosis
 from konductor_core.explain.live.chain import HOLDERS_SHOWN, Chain, Link
 from konductor_core.explain.live.deadlock import Deadlock, find_deadlock
+from konductor_core.explain.live.expired_waits import ExpiredWaits
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.remedies.failed_work import rerun_of_job
 from konductor_core.explain.live.sentences import (
@@ -21,6 +22,7 @@ from konductor_core.explain.live.sentences import (
     deadlocked,
     elsewhere,
     idle,
+    last_pod,
     named,
     not_waiting,
     recorded,
@@ -310,11 +312,15 @@ class _Subject:
         pods = [pod for pod in graph.awaits if graph.origins.is_called(pod, what)]
         if pods:
             newest = max(pods, key=lambda pod: graph.origins.of(pod).created_ms)
+            if victim := ExpiredWaits(graph).victims.get(newest):
+                self.chain.note(last_pod(victim), what)
+                self.failed.append(victim)
+                return
             text = f"{what} is not known to wait for {named(graph.awaits[newest])} now"
             self.chain.note(text + _look(graph, "what happened", "events", "--for", f"pod/{newest}"), what)
             waiter = graph.origins.of(newest)
             if not waiter.started_ms:  # it may have waited until its deadline
-                for target in waiter.awaits:
+                for target in dict.fromkeys([*waiter.awaits, *(wait.subject for wait in waiter.waited)]):
                     self._note_failed_job(what, target, waiter.run)
 
     def _note_failed_job(self, what: str, job: str, run: str = "") -> None:

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from konductor_core.explain.live.deadlock import Deadlock, Step
+    from konductor_core.explain.live.expired_waits import LastPod
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Held, Part, Vanished, Wait
     from konductor_core.flows.reading.obstacles import Obstacle
@@ -49,6 +50,7 @@ __all__ = [
     "holding",
     "idle",
     "lacking",
+    "last_pod",
     "named",
     "not_met",
     "not_waiting",
@@ -323,6 +325,14 @@ def failed(failures: Sequence[Failure], interruption: Hold | None = None) -> str
     waited = f" in its wait for {named(first.waited_for.split())}" if first.waited_for else ""
     retry = "; it has tries left" if first.has_tries_left else ""
     return f"{who} failed{waited}: {first.short_reason or first.reason}{retry}"
+
+
+def last_pod(pod: LastPod) -> str:
+    """Describe the bad end of a Job's last pod. The Job may have retries left."""
+    who = f"the last pod of job/{pod.origin.name}"
+    if pod.expired_waits:
+        return f"{who} has failed in its wait for {named([wait.subject for wait in pod.expired_waits])}"
+    return f"{who} has {pod.origin.result}"
 
 
 def superseded(objects: Sequence[str]) -> str:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.blockers import Closed, FailedWork, Node
+from konductor_core.explain.live.expired_waits import LastPod
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.remedies.locks import giving_up, holds_until
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, kubectl, reopen_command
@@ -71,8 +72,14 @@ def without_waiters(remedy: Remedy) -> Remedy:
     return remedy
 
 
-def of_failed_work(graph: WaitGraph, work: FailedWork) -> Iterator[Remedy]:
+def of_failed_work(graph: WaitGraph, work: FailedWork | LastPod) -> Iterator[Remedy]:
     """Yield the steps that show why work has failed, and start it again."""
+    if isinstance(work, LastPod):
+        job = ObjectRef("Job", graph.namespace, work.origin.name)
+        if not work.expired_waits:  # else it has no log
+            yield logs_of_job(graph, job, f"see why {job.id} has failed")
+        yield rerun_of_job(graph, job)
+        return
     failure = work.failure
     if failure and not graph.origins.is_gone(failure.pod) and (command := failure.logs_command(work.ref.namespace)):
         yield Remedy(f"see why {work.name} has failed", command, "logs")
