@@ -302,7 +302,7 @@ def webhook_down():
 
 
 def test_a_webhook_that_is_down_is_a_cause_also_in_a_namespace_without_a_connection(namespace):
-    cause = "statefulset/db cannot create its pods: Konductor's webhook does not answer"
+    cause = "statefulset/db cannot create its pods: Konductor's webhook did not answer"
     with new_namespace(is_labelled=False) as fresh:
         with webhook_down():
             for place in (namespace, fresh):

@@ -271,7 +271,7 @@ def hindered(obstacle: Obstacle) -> str:
     cause = {
         "": "",
         "refuses": "Konductor's webhook refuses them: ",
-        "is-down": "Konductor's webhook does not answer: ",
+        "is-down": "Konductor's webhook did not answer the last attempt: ",
     }
     doing = "create its pods" if obstacle.is_workload else "start"
     return f"{obstacle.who} cannot {doing}: {cause[obstacle.webhook]}{obstacle.text}"

@@ -65,7 +65,7 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
         case "quota":
             yield from _of_quota(namespace, first.who)
         case "webhook":
-            yield from _of_webhook(first)
+            yield from _of_webhook(namespace, first)
         case "vanished":
             yield from releasing_by_force([first.held])
         case "room":
@@ -121,14 +121,17 @@ def _of_lost_node(root: Root, node: str) -> Iterator[Remedy]:
     yield Remedy(text, command, "override", risk)
 
 
-def _of_webhook(obstacle: Obstacle) -> Iterator[Remedy]:
+def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
     if obstacle.webhook == "refuses":
         again = "replace the Job" if obstacle.who.startswith("job/") else "apply it"
         yield Remedy(f"correct the pod template in the manifest of {obstacle.who}, and {again}")
         return
     command = "kubectl get deployments,pods --all-namespaces --selector=app.kubernetes.io/name=konductor"
-    yield Remedy("see why the webhook does not run", command, "inspect")
-    yield Remedy("start the webhook again, or tell its operators; Kubernetes creates the pods at its next attempt")
+    yield Remedy("see whether the webhook is ready again", command, "inspect")
+    # Any change of a workload makes its controller try at once. Its pod template stays, so no pod is replaced.
+    command = kubectl(namespace, "annotate", obstacle.who)
+    text = "once the webhook is ready, make Kubernetes try again now; by itself, it may pause for up to 17 minutes"
+    yield Remedy(text, command and f'{command} --overwrite retried-at="$(date +%s)"', is_partial=True)
 
 
 def _of_start(namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:

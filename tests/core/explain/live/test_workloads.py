@@ -87,11 +87,13 @@ def test_a_full_quota_is_the_cause_behind_each_form_of_wait(unmet, who, owes, ot
 
 
 @pytest.mark.parametrize("what", ["job/migrate", "migrate", "web"])
-@pytest.mark.parametrize("webhook, repair", [("refuses", "replace the Job"), ("is-down", "start the webhook")])
+@pytest.mark.parametrize(
+    "webhook, repair", [("refuses", "replace the Job"), ("is-down", "annotate job/migrate --overwrite")]
+)
 def test_the_webhook_is_the_cause_for_a_workload_and_its_waiters(what, webhook, repair):
     found = told(what, waits={"web": PENDING}, obstacles=(Obstacle("job/migrate", "why", webhook=webhook),))
     (cause,) = found.causes
-    assert (cause.type, cause.needs_action, repair in cause.remedies[-1].text) == ("webhook", True, True)
+    assert (cause.type, cause.needs_action, repair in dict(cause.rows(NOW))["Repair"]) == ("webhook", True, True)
 
 
 @pytest.mark.parametrize(
