@@ -9,6 +9,7 @@ from konductor_core.explain.live.remedies.remedy import Remedy, koncli, kubectl
 from konductor_core.explain.live.waits import Held, Wait, is_bound
 from konductor_core.models import SemaphoreStatus, Status
 from konductor_core.models.pauses import SLOTS_NAMED
+from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.names import join_key
@@ -44,6 +45,10 @@ def resuming_slots(status: Status | None) -> Iterator[Remedy]:
 def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[Remedy]:
     """Yield the ways to end a lease: by ending the first holder, or else behind the back of one."""
     held = leases[0]
+    if (held.ref.kind, held.ref.name) == (Kind.SEMAPHORE, CONTROLLER):
+        # Its standby waits on purpose, and a leader that hangs loses the permit by itself.
+        yield Remedy("no action is needed: this is the leader election of Konductor's controllers", type="inspect")
+        return
     namespace, pods = held.lease.namespace or held.ref.namespace, [user.pod for user in held.lease.users if user.pod]
     if held.is_of_unknown_pod:
         pods = []  # kubectl would find none, or another one of that name

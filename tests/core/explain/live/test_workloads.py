@@ -154,3 +154,10 @@ def test_a_local_run_gets_no_command_for_a_cluster(what, statuses, waits):
     for is_local in (False, True):
         said = str(told(what, *statuses, waits=waits, m=MIGRATED._replace(is_local=is_local)).to_dict())
         assert ("kubectl" in said or "koncli rerun" in said) != is_local
+
+
+def test_nothing_is_offered_against_the_leader_of_konductors_own_election():
+    election = permits(Kind.SEMAPHORE, "konductor-controller", (lease("leader", pod="leader"),), (waiter("standby"),))
+    (cause,) = told("standby", election).causes
+    assert not cause.needs_action
+    assert [(remedy.type, remedy.command) for remedy in cause.remedies] == [("inspect", "")]
