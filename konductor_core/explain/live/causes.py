@@ -17,7 +17,7 @@ from konductor_core.explain.live.blockers import Blockers, Closed, FailedWork, R
 from konductor_core.explain.live.deadlock import Deadlock
 from konductor_core.explain.live.expired_waits import LastPod
 from konductor_core.explain.live.remedies import Remedy
-from konductor_core.explain.live.remedies.conditions import meeting
+from konductor_core.explain.live.remedies.conditions import advice_for, meeting
 from konductor_core.explain.live.remedies.failed_work import ending_waits, recovery, without_waiters
 from konductor_core.explain.live.remedies.remedy import for_local_run
 from konductor_core.explain.live.remedies.roots import remedies_of, starting_controller
@@ -81,6 +81,7 @@ class Cause(Model):
     since_ms: int | None = field(metadata=moment("The start of the longest wait."))
     deadline_ms: int | None = field(metadata=moment("The time at which the first of the blocked objects times out."))
     remedies: tuple[Remedy, ...] = field(metadata=items("The remedies, in order.", Remedy))
+    advice: str = field(default="", metadata=text_shape("How to avoid such a wait next time.", sparse=True))
     deadlock: Deadlock | None = field(default=None, metadata=internal())
     """The cycle of waits, if the cause is a deadlock."""
 
@@ -112,6 +113,8 @@ class Cause(Model):
             yield remedy.type.capitalize(), remedy.command or remedy.description
             if remedy.command and (remedy.risk or remedy.is_partial or is_whole):
                 yield "", remedy.description
+        if self.advice:
+            yield "Advice", self.advice
 
 
 class Diagnosis:
@@ -196,6 +199,7 @@ class Diagnosis:
                 default=None,
             ),
             remedies=tuple(sorted(dict.fromkeys(remedies), key=attrgetter("rank"))),
+            advice=advice_for(self._graph, (node for node in behind if isinstance(node, Wait))),
             deadlock=evidence[0] if root.type == "deadlock" else None,
         )
 

@@ -11,19 +11,21 @@ from konductor_core.explain.live.remedies.pods import look_at_pod, of_awaited_po
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, koncli, kubectl, reopen_command
 from konductor_core.explain.live.statuses import failures, unmet
 from konductor_core.models.failures import command_line
+from konductor_core.models.gate import REPLICATED
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.legacy import ABSENT, observed_state
 from konductor_core.values.selectors import is_selector
 from konductor_core.values.similar import similar_object
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from konductor_core.explain.live.graph import WaitGraph
+    from konductor_core.explain.live.waits import Wait
     from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import GateStatus
 
-__all__ = ["meeting", "of_absent", "of_gate"]
+__all__ = ["advice_for", "meeting", "of_absent", "of_gate"]
 
 EARLY_START: Final = "the waiters start although that work may not be done"
 _SPEC: Final = {"Semaphore": ("--permits", "N"), "Barrier": ("--expected", "N")}
@@ -81,6 +83,23 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
     yield Remedy(text)
     if again:
         yield again
+
+
+def advice_for(graph: WaitGraph, waits: Iterable[Wait]) -> str:
+    """Return the better condition for an app that waits for a whole rollout, while old replicas may still serve."""
+    for wait in waits:
+        condition = wait.condition
+        if not condition or condition.check.type not in REPLICATED or condition.check.value:
+            continue
+        kinds = {owner.partition("/")[0] for owner in graph.origins.owners(wait.pod)}
+        if kinds & {"replicaset", "statefulset", "daemonset"}:
+            workload = condition.check.ref
+            service = workload._replace(kind="Service").relative_to(graph.namespace)
+            return (
+                f"{workload.relative_to(graph.namespace)} is met only when its whole rollout is ready; "
+                f"let a long-running app wait for its Service instead, as in {service}"
+            )
+    return ""
 
 
 def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:

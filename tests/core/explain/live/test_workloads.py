@@ -161,3 +161,11 @@ def test_nothing_is_offered_against_the_leader_of_konductors_own_election():
     (cause,) = told("standby", election).causes
     assert not cause.needs_action
     assert [(remedy.type, remedy.command) for remedy in cause.remedies] == [("inspect", "")]
+
+
+@pytest.mark.parametrize("waiter, is_advised", [(owned("replicaset/shop-1"), True), (Origin("Job", "smoke"), False)])
+def test_an_app_behind_a_stalled_rollout_is_advised_to_wait_for_the_service(waiter, is_advised):
+    waits = {"shop": Unmet(check("Deployment", "api", "Available"), "pending", "Progressing"), "api": FAILED}
+    (cause,) = told("shop", waits=waits, shop=waiter, api=owned("deployment/api")).causes
+    assert cause.text.startswith("job/migrate")
+    assert dict(cause.rows(NOW)).get("Advice", "").endswith("service/api") == is_advised
