@@ -144,17 +144,22 @@ def _text(app: App, found: Explanation) -> str:
 
 
 def _page(app: App, found: Explanation | Overview, details: list[str]) -> str:
+    from konductor_core.explain.live.causes import without_repeats
+
     is_whole = app.out.mode == "wide"
     shown = found.causes if is_whole else found.causes[:CAUSES_SHOWN]
-    blocks = [_card(app, cause, found.now_ms, is_whole=is_whole) for cause in shown]
+    cards = without_repeats(cause.rows(found.now_ms, is_whole=is_whole) for cause in shown)
+    blocks = [_card(app, cause, rows) for cause, rows in zip(shown, cards, strict=True)]
+    told = {unbroken(cause.text) for cause in shown}
+    details = [line for line in details if line.strip() not in told]
     notes = [f"{found.unread} more objects of the namespace were not read"] if found.unread else []
     if not is_whole and (found.causes[CAUSES_SHOWN:] or any(cause.remedies[2:] for cause in shown)):
         notes.append("-o wide shows all causes and remedies")
     return "\n\n".join("\n".join(lines) for lines in (*blocks, details, notes) if lines)
 
 
-def _card(app: App, cause: Cause, now_ms: int, *, is_whole: bool) -> list[str]:
-    lines = [f"{label:<8} {unbroken(text)}" for label, text in cause.rows(now_ms, is_whole=is_whole)]
+def _card(app: App, cause: Cause, rows: list[tuple[str, str]]) -> list[str]:
+    lines = [f"{label:<8} {unbroken(text)}" for label, text in rows]
     if cause.is_over:
         return [app.out.paint(line, GREY) for line in lines]
     return [app.out.paint(lines[0], "red" if cause.needs_action else "yellow"), *lines[1:]]

@@ -10,6 +10,7 @@ from koncli.output.tables import detail_of
 from koncli.output.views import view_of
 from koncli.screen.layout import ALERT, DIM, HEADER, Column, Line, Section, Span
 from konductor_core.errors import one_line
+from konductor_core.explain.live.causes import without_repeats
 from konductor_core.explain.live.sentences import by_namespace
 from konductor_core.explain.live.statuses import is_superseded
 from konductor_core.explain.past.activities import superseded_events
@@ -107,11 +108,9 @@ def _objects(picture: Picture, now: float) -> Section:
 def _causes(picture: Picture, now: float) -> Section:
     """Return the causes that need action, each with what it blocks and its first remedies."""
     now_ms = max((seen.now_ms(now) for seen in picture.objects), default=int(now * SECOND + picture.ahead_ms))
+    cards = without_repeats(cause.rows(now_ms // SECOND * SECOND) for cause in picture.causes if cause.needs_action)
     rows = [
-        (Span(label), Span(one_line(text), "red" if label == "Cause" else ""))
-        for cause in picture.causes
-        if cause.needs_action
-        for label, text in cause.rows(now_ms // SECOND * SECOND)
+        (Span(label), Span(one_line(text), "red" if label == "Cause" else "")) for card in cards for label, text in card
     ]
     return Section((Column("STUCK"), Column("", flexible=True)), rows, len(rows))
 

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from konductor_core.explain.live.blockers import Node
     from konductor_core.explain.live.graph import WaitGraph
 
-__all__ = ["Cause", "Diagnosis", "Victim"]
+__all__ = ["Cause", "Diagnosis", "Victim", "without_repeats"]
 
 CAUSES_MOST: Final = 50
 COMMANDS_SHOWN: Final = 2
@@ -110,11 +110,28 @@ class Cause(Model):
         elif self.stages:
             yield "Blocks", self.blocked(now_ms)
         for remedy in self.remedies if is_whole else self.remedies[:COMMANDS_SHOWN]:
-            yield remedy.type.capitalize(), remedy.command or remedy.description
+            text = remedy.command or remedy.description
+            yield remedy.type.capitalize(), text if is_whole else text + remedy.alternative
             if remedy.command and (remedy.risk or remedy.is_partial or is_whole):
                 yield "", remedy.description
         if self.advice:
             yield "Advice", self.advice
+
+
+def without_repeats(cards: Iterable[Iterable[tuple[str, str]]]) -> Iterator[list[tuple[str, str]]]:
+    """Yield the `rows` of several causes. A remedy or advice stands only at the first cause that has it."""
+    shown: set[tuple[str, str]] = set()
+    for rows in cards:
+        card, is_repeat = [], False
+        for label, text in rows:
+            if label:  # else the row continues the one before it
+                is_repeat = label not in {"Cause", "Blocks", "Ended"} and (label, text) in shown
+                shown.add((label, text))
+            if not is_repeat:
+                card.append((label, text))
+            elif label == "Repair":
+                card.append((label, "as above"))
+        yield card
 
 
 class Diagnosis:

@@ -353,12 +353,14 @@ def lacking(status: Status) -> str:
 
 def not_met(condition: Unmet) -> str:
     """Describe the object of a condition, without a subject: `is not Complete (Running, 0/1 completions)`."""
-    check = condition.check
+    check, state = condition.check, condition.check.message
+    if check.remedy:  # the message may end with it for the pod's Event, but here it has a line of its own
+        state = state.removesuffix(check.remedy).rstrip(":; ")
     if condition.outlook == "absent":
-        return f"is {check.message}" if condition.word else check.message
+        return f"is {state}" if condition.word else state
     if check.value and not is_selector(check.name):
-        return f"has fewer than {check.value} {AMOUNTS.get(check.type, '')} ({check.message})"
-    return f"is not {check.state} ({check.message})"
+        return f"has fewer than {check.value} {AMOUNTS.get(check.type, '')} ({state})"
+    return f"is not {check.state} ({state})"
 
 
 def not_waiting(name: str) -> str:

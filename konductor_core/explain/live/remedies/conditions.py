@@ -79,8 +79,9 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
     again = rerun_of_job(graph, target) if condition.word == "Failed" else None
     # Only the user knows which repair fits, and the short form of a cause has room for one.
     if again and again.is_rerun and not again.risk and not graph.is_local:
-        text += f"; to run it again unchanged: {again.command}"
-    yield Remedy(text)
+        yield Remedy(text, alternative=f"; to run it again unchanged: {again.command}")
+    else:
+        yield Remedy(text)
     if again:
         yield again
 

@@ -32,6 +32,8 @@ class Remedy(Model):
     """True if the work cannot run again, so that only its waiters are left to end."""
     is_rerun: bool = field(default=False, metadata=internal())
     """True if the command alone starts failed work again."""
+    alternative: str = field(default="", metadata=internal())
+    """A clause about a later remedy, for the short form of a cause, which leaves that remedy out."""
 
     @property
     def rank(self) -> int:

@@ -1,8 +1,11 @@
 """Owners of any kind, workloads without pods, pods that are gone, and local runs."""
 
+from dataclasses import replace
+
 import pytest
 
 from konductor_core.errors import NotFound
+from konductor_core.explain.live.causes import without_repeats
 from konductor_core.explain.live.explanation import explain
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.obstacles import Obstacle
@@ -169,3 +172,23 @@ def test_an_app_behind_a_stalled_rollout_is_advised_to_wait_for_the_service(wait
     (cause,) = told("shop", waits=waits, shop=waiter, api=owned("deployment/api")).causes
     assert cause.text.startswith("job/migrate")
     assert dict(cause.rows(NOW)).get("Advice", "").endswith("service/api") == is_advised
+
+
+UNLISTED = PENDING._replace(check=replace(PENDING.check, message="not listed: add it", remedy="add it"))
+
+
+@pytest.mark.parametrize("is_whole", [False, True])
+@pytest.mark.parametrize(
+    "waits, phrase",
+    [
+        ({"a": FAILED, "b": FAILED}, "koncli rerun"),
+        ({"a": UNLISTED}, "add it"),
+        ({"a": UNLISTED, "b": UNLISTED._replace(check=replace(UNLISTED.check, name="seed"))}, "add it"),
+        ({"a": PENDING}, "no image"),
+    ],
+)
+def test_each_cause_and_each_repair_stands_once(waits, phrase, is_whole):
+    origins = dict.fromkeys("ab", Origin("Deployment", "web")) | dict.fromkeys("pq", Origin("Job", "migrate"))
+    obstacles = tuple(Obstacle(pod, phrase) for pod in "pq" if phrase == "no image")
+    causes = told("web", waits=waits, obstacles=obstacles, **origins).causes
+    assert str([*without_repeats(cause.rows(NOW, is_whole=is_whole) for cause in causes)]).count(phrase) == 1
