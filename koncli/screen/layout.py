@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import sys
+import textwrap
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from koncli.output.formats import pad, width
@@ -16,6 +18,8 @@ GAP = 2
 
 NARROWEST = 16
 """Least width of a name; narrower screens drop other columns first."""
+
+CONTINUED = " \\"
 
 HEADER, DIM, ALERT = "bold", "dim", "bold red"
 
@@ -42,12 +46,16 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A table. `total` counts all rows, also those that are not listed; `rest` is the word for hidden ones."""
+    """A table. `total` counts all rows, also those that are not listed; `rest` is the word for hidden ones.
+
+    A table that `wraps` has a label and a text in each row. The text is never cut, because it may be a command.
+    """
 
     columns: tuple[Column, ...]
     rows: Sequence[Sequence[Span]]
     total: int
     rest: str = "more"
+    wraps: bool = False
 
 
 def cut(text: str, columns: int) -> str:
@@ -123,6 +131,18 @@ def _table(section: Section, room: int, rows: int) -> list[Line]:
     return lines
 
 
+def _wrapped(section: Section, room: int) -> Section:
+    """Continue long texts in further rows. The lines of a command end as a shell needs them."""
+    labels = [section.columns[0].header, *(label.text for label, _ in section.rows)]
+    columns = max(NARROWEST, room - max(map(width, labels)) - GAP - len(CONTINUED))
+    rows = []
+    for label, cell in section.rows:
+        end = CONTINUED if cell.text.startswith(("kubectl ", "koncli ")) else ""
+        lines = f"{end}\n".join(textwrap.wrap(cell.text, columns, break_on_hyphens=False)).split("\n")
+        rows += [(Span("") if number else label, Span(line, cell.style)) for number, line in enumerate(lines)]
+    return replace(section, rows=rows, total=len(rows))
+
+
 def _needs(section: Section) -> int:
     return len(section.rows) + (len(section.rows) < section.total)
 
@@ -130,7 +150,7 @@ def _needs(section: Section) -> int:
 def page(head: Sequence[Line], sections: Sequence[Section], room: int, height: int | None) -> list[Line]:
     """Return the lines of the screen, at most `height`; None means all."""
     lines = [_cut_line(line, room) for line in head]
-    kept = list(sections)
+    kept = [_wrapped(section, room) if section.wraps and height is not None else section for section in sections]
     if height is None:
         parts = [_needs(section) for section in kept]
     else:
@@ -138,7 +158,8 @@ def page(head: Sequence[Line], sections: Sequence[Section], room: int, height: i
             kept.pop()
         parts = share([_needs(section) for section in kept], height - len(lines) - 2 * len(kept))
     for section, part in zip(kept, parts, strict=True):
-        lines += [(), *_table(section, room, part)]
+        is_unbounded = section.wraps and height is None  # plain text has no edge
+        lines += [(), *_table(section, sys.maxsize if is_unbounded else room, part)]
     return lines if height is None else lines[:height]
 
 

@@ -112,7 +112,7 @@ def _causes(picture: Picture, now: float) -> Section:
     rows = [
         (Span(label), Span(one_line(text), "red" if label == "Cause" else "")) for card in cards for label, text in card
     ]
-    return Section((Column("STUCK"), Column("", flexible=True)), rows, len(rows))
+    return Section((Column("STUCK"), Column("", flexible=True)), rows, len(rows), wraps=True)
 
 
 def _holders(picture: Picture, now: float) -> Section:

@@ -16,8 +16,10 @@ from koncli.screen.board import Board, Happened, Picture, Seen
 from koncli.screen.layout import Column, cut, fit, page, plain, share
 from koncli.screen.sections import head, sections
 from konductor_core import Konductor
+from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
+from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import Event, SemaphoreSpec, SemaphoreStatus
 from konductor_core.models.permits import Holder, Waiter
@@ -293,3 +295,14 @@ def test_a_lease_that_is_bound_to_a_pod_does_not_last_for_ever() -> None:
     holder = Holder(holder="p", permits=1, token=1, since_ms=0, expires_ms=None, grace_ms=30_000)
     shown = sections(picture(replace(semaphore("s", 1, 0), holders=(holder,))), 50.0)
     assert "with its pod" in [span.text for section in shown for row in section.rows for span in row]
+
+
+@pytest.mark.parametrize("room, height", [(120, None), (80, 24), (60, 24)])
+def test_no_command_is_cut_off(room, height):
+    job = "migrate-the-orders-of-all-regions-1-4-0"
+    pod = GatedPod("web", 1, (Unmet(check("Job", job, "Complete", "Failed"), "failed", "Failed"),))
+    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), Awaited(2, gated=(pod,)))).causes)
+    text = plain(page(head(shown, 0), sections(shown, 0), room, height))
+    assert f"kubectl -n etl describe job/{job}" in re.sub(r" \\\n +", " ", text)
+    assert f"koncli rerun job/{job} -n etl" in " ".join(text.split())
+    assert height is None or max(map(len, text.splitlines())) <= room
