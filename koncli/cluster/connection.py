@@ -22,6 +22,7 @@ from konductor_core.pods.annotations import (
     MIN_REPLICAS_KEY,
     REDIS_SERVICE,
     SENTINEL_KEYS,
+    SYSTEM_NAMESPACE,
     TRUE,
     URL_KEY,
 )
@@ -113,6 +114,7 @@ class Cluster:
         """The remedy if that Redis, or else the default one, cannot be reached."""
         self.shown_kubectl = f"kubectl{options}"
         """The beginning of a command for this cluster, in a message."""
+        self._system = SYSTEM_NAMESPACE
         self._is_named = is_named
         self._env = env
         self._timeout = timeout_ms / 1000
@@ -134,6 +136,8 @@ class Cluster:
             if (hosts := found.redis.hosts) and (inside := self._namespace_of(*hosts[0])):
                 found = found._replace(route=self, url_from=f"{found.url_from}, through kubectl port-forward")
                 self.remedy = f"is it running? see {self.shown_kubectl} -n {inside} get pods"
+                if hosts[0][0].startswith(REDIS_SERVICE):  # the chart's Redis, which runs beside the controller
+                    self._system = inside
         except KubectlError as error:
             raise self._failure(str(error), f"{self.shown_kubectl} -n {namespace} get {shown} -o yaml") from None
         return Located(found, f"context {self.context}, namespace {namespace}")
@@ -148,13 +152,14 @@ class Cluster:
                 answers.append(output_of((*self._kubectl, "get", *arguments), self._env))
         return sorted({word.rpartition("/")[2] for each in answers for word in each.split()}) if answers else None
 
-    def deployments(self) -> list[Deployment]:
-        """Return the controller and the webhook; nothing if they are not installed, or the user may not see them."""
-        query = ("get", "deployments", "--all-namespaces", "--selector=app.kubernetes.io/name=konductor", "-o", "json")
-        try:
-            bodies = json.loads(output_of((*self._kubectl, *query), self._env))["items"]
-        except (KubectlError, ValueError):
-            return []
+    def deployments(self) -> list[Deployment] | None:
+        """Return the controller and the webhook, as far as they are installed; None if the user may not see that."""
+        query = ("deployments", "--selector=app.kubernetes.io/name=konductor")
+        bodies = self.get(self._system, *query, "--all-namespaces").get("items")
+        if bodies is None:
+            bodies = self.get(self._system, *query).get("items")
+            if not bodies:  # they may be in another namespace
+                return None
         return [
             Deployment(
                 meta["namespace"], meta["name"], body["status"].get("readyReplicas", 0), body["spec"]["replicas"]

@@ -1,4 +1,4 @@
-"""`koncli doctor`: checks of the Redis server and of the user's permissions."""
+"""`koncli doctor`: checks of the Redis server, of the user's permissions, and of the installation."""
 
 from __future__ import annotations
 
@@ -53,28 +53,18 @@ def _checks() -> dict[str, Callable[[Probe], Finding]]:
 @click.command("doctor", cls=Command, example="koncli doctor -n etl")
 @click.pass_obj
 def doctor(app: App) -> None:
-    """Check that Redis meets the needs of Konductor, and print a remedy for each problem.
+    """Check Redis and the installation in the cluster, and print a remedy for each problem.
 
     Each check has a verdict: ok, warn (works, but less safe or slower), fail, or unknown (not permitted to this user).
-    The checks write only a key of their own, and remove it. In a cluster's namespace that has no connection yet, they
-    examine the installation, and say what the namespace lacks. An installation hides memory, persistence, replicas and
-    controller from its namespaces, so there the overall verdict is that of the other checks.
+    The checks write only a key of their own, and remove it. The check install reads the Deployments of the controller
+    and the webhook, unless a URL names Redis. In a namespace that has no connection yet, doctor says what that lacks.
+
+    An installation hides install, memory, persistence, replicas and controller from its namespaces, so there the
+    overall verdict is that of the other checks.
 
     Exit codes: 0 no check fails, 5 Redis cannot be reached or refuses this user, 6 a check fails.
     """
-    found, reached = _examine(app)
-    if not reached and app.cluster and app.cluster.lacks_secret:
-        from koncli.doctor.installation import installation, namespace, refused
-
-        if deployments := app.cluster.deployments():
-            found, reached = _examine(app, deployments[0].namespace)
-            found = {"install": installation(deployments), "namespace": namespace(app.settings.namespace), **found}
-        if not reached and (report := app.cluster.refusal()):  # such a controller makes no Secret
-            found["owner"] = refused(report)
-    if not reached and app.cluster:
-        from koncli.doctor.installation import why_redis_is_down
-
-        found = {**why_redis_is_down(app.cluster), **found}
+    found, reached = _examine_all(app)
     verdict, summary = _conclusion(found)
     checks = found | {"scripts": found["functions"]}  # its former name, for programs that look for it
     app.out.show(
@@ -88,11 +78,57 @@ def doctor(app: App) -> None:
 
 def _conclusion(found: dict[str, Finding]) -> tuple[Verdict, str]:
     """Return the overall verdict and its sentence. What an installation hides on purpose does not count."""
-    verdict = worst(found.values())
-    unknown = {name for name, finding in found.items() if finding.verdict == "unknown"}
-    if verdict == "unknown" and "owner" in found and unknown <= OF_ADMINISTRATORS:
-        return "ok", "Konductor works in this namespace"
-    return verdict, SUMMARIES[verdict]
+    of_redis = {name: finding for name, finding in found.items() if name != "install"}
+    verdict = worst(of_redis.values())
+    summary = SUMMARIES[verdict]
+    unknown = {name for name, finding in of_redis.items() if finding.verdict == "unknown"}
+    is_namespace_sound = verdict == "unknown" and "owner" in found and unknown <= OF_ADMINISTRATORS
+    if is_namespace_sound:
+        verdict, summary = "ok", "Redis works for this namespace"
+    if "install" not in found or verdict == "fail":
+        return verdict, summary
+    install = found["install"].verdict
+    if install == "unknown":
+        return verdict, f"{summary}; the controller and the webhook were not checked"
+    if install != "ok":
+        return install, "Redis works, but a part of the installation is not ready"
+    return verdict, "Konductor works in this namespace" if is_namespace_sound else summary
+
+
+def _examine_all(app: App) -> tuple[dict[str, Finding], bool]:
+    """Examine Redis as `_examine` does, and the installation to which that Redis belongs."""
+    from koncli.doctor.installation import installation, namespace, refused, why_redis_is_down
+
+    found, reached = _examine(app)
+    vacancy = _vacancy(app) if reached and "owner" in found else ""
+    cluster = app.cluster
+    if cluster is None or (reached and not cluster.has_redis):
+        if "owner" in found:  # else no controller uses this Redis
+            found["install"] = installation(None, None, vacancy)
+        return found, reached
+    deployments = cluster.deployments()
+    if cluster.lacks_secret:
+        if deployments:
+            found, reached = _examine(app, deployments[0].namespace)
+            found = {"namespace": namespace(app.settings.namespace), **found}
+        if not reached and (report := cluster.refusal()):  # such a controller makes no Secret
+            found["owner"] = refused(report)
+    found["install"] = installation(cluster, deployments, vacancy)
+    if not reached:
+        found = {**why_redis_is_down(cluster), **found}
+    return found, reached
+
+
+def _vacancy(app: App) -> str:
+    """Return the namespace of the controllers if none of them leads. The user of any namespace may read that."""
+    from konductor_core.flows.maintenance.election import read_vacancy
+    from konductor_core.flows.reading.scenes import read_awaited
+
+    client = app.client()
+    with suppress(KonductorError):  # the checks of Redis report why
+        now_ms = client.driver.run(read_awaited(client.namespace)).now_ms
+        return client.driver.run(read_vacancy(now_ms))
+    return ""
 
 
 def _examine(app: App, namespace: str | None = None) -> tuple[dict[str, Finding], bool]:

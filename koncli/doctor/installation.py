@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from koncli.doctor.findings import Finding, bad, doubtful, good
+from koncli.doctor.findings import Finding, bad, doubtful, good, hidden
 from koncli.doctor.probe import RefusedError
 from koncli.doctor.redis_pods import QUERY, stuck_redis
-from konductor_core.pods.annotations import CONNECTION_SECRET, ENABLED_LABEL
+from konductor_core.pods.annotations import CONNECTION_SECRET, CONTROLLER, ENABLED_LABEL
 from konductor_core.storage import keys
 from konductor_core.values.installation import GUIDE, ID_NAMESPACE, Mark
 
@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
 
 __all__ = ["installation", "namespace", "owner", "refused", "why_redis_is_down"]
+
+_WEBHOOK: Final = "konductor-webhook"
+"""The name of its Deployment, and of its configuration."""
 
 
 def owner(probe: Probe, cluster: Cluster | None) -> Finding | None:
@@ -46,8 +49,38 @@ def refused(report: str) -> Finding:
     return bad(f"the controller does not start: {report.removesuffix(f'; {GUIDE}')}", GUIDE)
 
 
-def installation(deployments: Sequence[Deployment]) -> Finding:
-    """Check that the controller and the webhook have ready pods."""
+def installation(cluster: Cluster | None, deployments: Sequence[Deployment] | None, vacancy: str) -> Finding:
+    """Check the controller and the webhook. `vacancy` is their namespace if Redis shows that no controller leads."""
+    if cluster is None:
+        finding = hidden(
+            "the controller and the webhook were not checked: with a Redis URL, koncli contacts no cluster",
+            "run koncli doctor without a URL, on a machine with a kubeconfig",
+        )
+    elif deployments is None:
+        finding = hidden(
+            "the controller and the webhook were not checked: this user cannot list their Deployments",
+            "ask an administrator of the cluster to run koncli doctor",
+        )
+    else:
+        finding = _missing(cluster, deployments) or _ready(deployments)
+    if vacancy and finding.verdict != "fail":
+        # Programs outside a cluster may go on using a Redis whose controller was removed.
+        verdict = bad if cluster else doubtful
+        return verdict(f"no controller is the leader; {finding.message}", f"see kubectl -n {vacancy} get pods")
+    return finding
+
+
+def _missing(cluster: Cluster, deployments: Sequence[Deployment]) -> Finding | None:
+    """Report a missing Deployment. An installation may do without the webhook, but then nothing calls one."""
+    names, remedy = {deployment.name for deployment in deployments}, "install Konductor again: docs/install.md"
+    if _WEBHOOK not in names and cluster.get("default", f"mutatingwebhookconfiguration/{_WEBHOOK}"):
+        return bad(f"the cluster has no Deployment {_WEBHOOK}, so annotated pods are refused", remedy)
+    if CONTROLLER not in names:  # it may run outside the cluster
+        return doubtful(f"the cluster has no Deployment {CONTROLLER}", remedy)
+    return None
+
+
+def _ready(deployments: Sequence[Deployment]) -> Finding:
     system = deployments[0].namespace
     text = (
         ", ".join(f"{each.name} {each.ready}/{each.wanted}" for each in deployments) + f" ready in namespace {system}"

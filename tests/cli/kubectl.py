@@ -8,7 +8,7 @@ persistentvolumeclaims  JSON: a name → a claim of Redis
 statefulsets,pods     JSON: a name → the StatefulSet of Redis, or a pod
 pods                  JSON: a name → a pod of the namespace
 deployments           JSON: a name → Konductor's Deployment
-documents             JSON: a path of the API → its answer
+documents             JSON: a path of the API, or KIND/NAME → its answer
 refusal               JSON: a word of the arguments → the error of such a call
 login                 text of a login program, which waits until this file is removed
 hangs                 while this exists, new connections are accepted, and nothing is forwarded
@@ -116,7 +116,7 @@ def _answer(folder: Path, context: str, arguments: tuple[str, ...]) -> None:
     for word, text in _read(folder, "refusal").items():
         if word in arguments:
             _fail(text)
-    if arguments[:2] == ("get", "--raw") and (document := _read(folder, "documents").get(arguments[2])):
+    if arguments[0] == "get" and (document := _read(folder, "documents").get(arguments[-1])):
         print(json.dumps(document))  # noqa: T201
     elif arguments[:2] == ("get", "--raw"):
         _get_secret(folder / context.partition("=")[2], arguments[2].split("/"))

@@ -435,3 +435,38 @@ def test_awaited_pods_are_read_from_the_cluster_unless_a_url_names_redis(cli, ku
     assert "ErrImagePull" not in cli.ok(command, "-n", "etl", "--redis-url", redis.url).out
     assert kubectl.calls == []
     assert "pod p cannot start: container main: ErrImagePull" in cli.ok(command).out
+
+
+@pytest.mark.parametrize(
+    "ready, refused, has_leader, verdict, text",
+    [
+        ({"controller": 1, "webhook": 1}, "", True, "ok", "konductor-webhook 1/1"),
+        ({"controller": 1, "webhook": 0}, "", True, "fail", "konductor-webhook 0/1"),
+        ({"controller": 1, "webhook": 0}, "--all-namespaces", True, "fail", "konductor-webhook 0/1"),
+        ({"controller": 1}, "", True, "fail", "no Deployment konductor-webhook"),
+        ({"webhook": 1}, "", False, "fail", "no Deployment konductor-controller"),
+        ({}, "deployments", True, "unknown", "not checked"),
+        ({}, "deployments", False, "fail", "no controller is the leader"),
+    ],
+)
+def test_doctor_checks_the_installation_behind_a_working_redis(
+    cli, kubectl, redis, *, ready, refused, has_leader, verdict, text
+):
+    with redis.client() as admin:
+        admin.mset({"konductor:installation": "blue", "konductor:election": "etl"})
+    cli.k.semaphore("konductor-controller").define(1)
+    if has_leader:
+        cli.k.semaphore("konductor-controller").acquire(ttl="1h")
+    bodies = {}
+    for part, count in ready.items():
+        metadata = {"namespace": "etl", "name": f"konductor-{part}"}
+        bodies[part] = {"metadata": metadata, "spec": {"replicas": 1}, "status": {"readyReplicas": count}}
+    kubectl.write("deployments", bodies)
+    kubectl.write("documents", {"mutatingwebhookconfiguration/konductor-webhook": {"webhooks": []}})
+    kubectl.write("refusal", {refused: "Error from server (Forbidden)"})
+
+    by_url = cli.ok("doctor", "-n", "etl", "--redis-url", redis.url)
+    assert ("were not checked" in by_url.out, kubectl.calls) == (True, [])
+    result = cli("doctor", "-o", "json")
+    (install,) = (check for check in result.json["checks"] if check["name"] == "install")
+    assert (result.code, install["verdict"], text in install["message"]) == (6 * (verdict == "fail"), verdict, True)
