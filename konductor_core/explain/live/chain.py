@@ -123,6 +123,8 @@ class Chain:
             depth += 1
         for part in parts:
             is_told = part.place is None and part.ref == described
+            if part.condition and not self._is_new(part.condition):  # all replicas of an app have the same reason
+                is_told = True
             text = sentences.waiting(self._graph, part, with_reason=not is_told)
             self._add(depth, "wait", text, holder=part.holder, object=part.ref.id, since_ms=part.since_ms)
             self._before(part, depth + 1)

@@ -192,3 +192,8 @@ def test_each_cause_and_each_repair_stands_once(waits, phrase, is_whole):
     obstacles = tuple(Obstacle(pod, phrase) for pod in "pq" if phrase == "no image")
     causes = told("web", waits=waits, obstacles=obstacles, **origins).causes
     assert str([*without_repeats(cause.rows(NOW, is_whole=is_whole) for cause in causes)]).count(phrase) == 1
+
+
+def test_the_chain_has_the_reason_of_all_replicas_once():
+    found = told("web", waits=dict.fromkeys("abc", FAILED), **dict.fromkeys("abc", Origin("Deployment", "web")))
+    assert ["Failed" in link.text for link in found.chain] == [True, False, False]
