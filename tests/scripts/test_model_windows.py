@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 from hypothesis import strategies as st
@@ -17,6 +17,9 @@ if TYPE_CHECKING:
 
 SECOND = 1_000
 PERMITS = st.integers(1, 3)
+
+PLACES = st.integers(0, 59)
+"""Picks a start. No draw may depend on their list, which a slow example stops updating."""
 
 
 class WindowMachine(ComparingMachine):
@@ -46,19 +49,19 @@ class WindowMachine(ComparingMachine):
         request = self.bench.ask(holder, permits)
         self.compare(lambda: request.attempt().code, lambda: self.start(request, permits))
 
-    @rule(data=st.data())
-    def repeat(self, data: Any) -> None:
+    @rule(place=PLACES)
+    def repeat(self, place: int) -> None:
         """Repeat a request that was granted: it counts once, from now."""
         if live := [each for each in self.starts if each[2] > self.now]:
-            start = data.draw(st.sampled_from(live))
+            start = live[place % len(live)]
             self.compare(lambda: start[0].attempt().code, lambda: Code.GRANTED)
             self.starts[self.starts.index(start)] = (start[0], start[1], self.now + self.window)
 
-    @rule(data=st.data())
-    def cancel(self, data: Any) -> None:
+    @rule(place=PLACES)
+    def cancel(self, place: int) -> None:
         """Cancel a request whose caller never learned that it was granted."""
         if live := [each for each in self.starts if each[2] > self.now]:
-            start = data.draw(st.sampled_from(live))
+            start = live[place % len(live)]
             self.compare(start[0].cancel, lambda: Code.CANCELLED)
             self.starts.remove(start)
 
