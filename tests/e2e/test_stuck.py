@@ -310,3 +310,25 @@ def test_a_webhook_that_is_down_is_a_cause_also_in_a_namespace_without_a_connect
             shown_by_all(namespace, cause)
             assert cause in causes(fresh, "sts/db")
         soon(lambda: causes(namespace) == "job/migrate does not exist", "the pod exists, and waits")
+
+
+def test_the_trouble_of_a_pod_without_annotations_is_the_cause_for_its_waiters(namespace):
+    crashing, mounting, lacking = servers("Deployment", "api"), servers("StatefulSet", "db"), job("migrate", "true", {})
+    api, db, migrate = (workload["spec"]["template"]["spec"] for workload in (crashing, mounting, lacking))
+    api["containers"][0] |= {"command": ["sh", "-c", "exit 9"], "readinessProbe": {"exec": {"command": ["false"]}}}
+    db["volumes"] = [{"name": "tls", "secret": {"secretName": "tls"}}]
+    db["containers"][0]["volumeMounts"] = [{"name": "tls", "mountPath": "/tls"}]
+    migrate["containers"][0]["envFrom"] = [{"secretRef": {"name": "login"}}]
+    waiter = annotated("web", "true", wait_for="deployment/api, service/db, job/migrate")
+    namespace.apply(crashing, mounting, lacking, service("db", "db"), waiter)
+    shown_by_all(namespace, "exited with code 9", 'secret "tls" not found', 'secret "login" not found')
+
+
+def test_the_printed_command_starts_two_apps_that_wait_for_each_others_service(namespace):
+    for name, other in ("orders", "billing"), ("billing", "orders"):
+        namespace.apply(service(name, name), servers("Deployment", name, wait_for=f"service/{other}"))
+    shown_by_all(namespace, "likely a deadlock")
+    soon(lambda: "Override" in koncli(namespace, "explain"), "a pod is known to take no locks")
+    (cause,) = explained(namespace)["causes"]
+    subprocess.run(shlex.split(cause["remedies"][-1]["command"]), check=True)
+    namespace("rollout", "status", "deployment/orders", "deployment/billing", "--timeout=180s")
