@@ -142,6 +142,7 @@ def _with_type(document: Mapping[str, Any], where: str) -> dict[str, Any]:
         kind = str(ApiKind(kind, version, group))
     kind = _type_of(kind)
     if kind not in STATES and "." not in kind:
+        _refuse_never_ready(kind, f"{where}.kind")
         raise InvalidInput(f"{where}.apiVersion is missing: give it that of {quoted(kind)}, like cert-manager.io/v1")
     states = {state.lower(): state for state in STATES.get(kind, ())}
     return {**rest, "type": kind, "state": states.get(condition.lower(), condition) or None}
@@ -174,9 +175,16 @@ _TEXT: Final = re.compile(r"([^=:]+)(?:=([^=:]*))?(?::([^=:]*))?")
 def _require_group(kind: object, what: str, remedy: str) -> None:
     """Refuse a type that is unknown and has no group, and say how to name a further kind."""
     if isinstance(kind, str) and kind not in STATES and "." not in kind:
+        _refuse_never_ready(kind, what)
         guess = did_you_mean(kind, STATES)
         known = f"did you mean {guess}?" if guess else f"use {either(list(STATES))}."
         raise InvalidInput(f"{what} {quoted(kind)} is unknown: {known} For another kind, {remedy}")
+
+
+def _refuse_never_ready(kind: str, what: str) -> None:
+    """Refuse a kind for which the usual advice, to add its API group, would lead to a wait without an end."""
+    if instead := ApiKind(kind).instead_of_waiting:
+        raise InvalidInput(f"{what} {quoted(kind)} has no state to wait for: {instead}")
 
 
 def _article(word: str) -> str:
@@ -361,10 +369,9 @@ class Condition(Checked):
             )
 
     def _check_further_kind(self) -> None:
-        if ApiKind.parse(self.type).is_secret:
-            raise InvalidInput(
-                f"condition {self} names a Secret, which gates never read: name the object that makes it"
-            )
+        kind = ApiKind.parse(self.type)
+        if kind.is_secret:
+            raise InvalidInput(f"condition {self} names a Secret, which gates never read: {kind.instead_of_waiting}")
         if self.state is not None and not (isinstance(self.state, str) and _CONDITION_TYPE.fullmatch(self.state)):
             raise InvalidInput(
                 f"condition {self} wants {quoted(self.state)}: write the type of a status condition that must be true, "

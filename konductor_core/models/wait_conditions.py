@@ -11,7 +11,7 @@ import re
 from typing import Final
 
 from konductor_core.errors import InvalidInput, did_you_mean, quoted
-from konductor_core.models.gate import Condition
+from konductor_core.models.gate import OTHER_NAMES, STATES, Condition
 from konductor_core.values.identity import Kind
 from konductor_core.values.selectors import selector_name
 
@@ -38,6 +38,12 @@ _SELECTOR: Final = re.compile(rf"({_SELECTED_TYPE})\[([^\]]*)(\]?)(.*)", re.DOTA
 _FIELD: Final = re.compile(r"""([^=]+)=['"]?(\{.*)""", re.DOTALL)
 _PATH_AND_VALUE: Final = re.compile(r"""\{(\.status(?:\.[-\w]+)+)\}['"]?(.*)""", re.DOTALL | re.ASCII)
 _END: Final = re.compile(r"([^=:]+)=([^=:]*)(:.*)?")
+_KUBECTL_FORMS: Final = (
+    (r"""([-\w/.]+) +(?:-l|--selector)[ =]?['"]?([^\s'"]+)['"]?""", r"\1[\2]", ", with all labels in the brackets"),
+    (r"([^\s=]+)(?:=| +--for[ =])(?:(?:jsonpath|condition)=)+(\S+)", r"\1=\2", ""),
+    (r"(\w+) +(\w[-\w.]*)", r"\1/\2", ""),
+)
+"""For each way to write a condition for kubectl: its pattern, the right form, and a remark on that form."""
 
 
 class _Parsed(Condition):
@@ -107,25 +113,44 @@ def parse_condition(words: str) -> Condition:
         return _parse_selector(words, *selector.groups())
     field, end = _FIELD.fullmatch(words), _END.fullmatch(words)
     if " " in words and not field:
+        _refuse_kubectl_form(words)
         raise InvalidInput(f"{quoted(words)} has a space: put commas between conditions")
     try:
         return Condition.parse(words)  # first, because a key may have any characters
     except InvalidInput:
         if field:
             return _parse_field(words, Condition.parse(field[1]), field[2])
+        _refuse_kubectl_form(words)
         if "/[" in words:
             raise InvalidInput(f"{quoted(words)} has a slash before its selector: write job[LABEL=VALUE]") from None
-        if (
-            end is None
-            or not did_you_mean(end[2], [FINISHED], 0.75)
-            or (named := Condition.parse(end[1])).type != "Job"
-        ):
+        if end is None or (named := Condition.parse(end[1])).type != "Job":
             raise
+        if did_you_mean(end[2], [*STATES["Job"], *OTHER_NAMES["Job"]], 0.75):
+            raise  # the error corrects the state's spelling, or is about the value
+    return _parse_end(words, named, end)
+
+
+def _parse_end(words: str, named: Condition, end: re.Match[str]) -> JobEnd:
+    """Parse a condition on a Job whose state is none of those that a gate knows."""
+    if not did_you_mean(end[2], [FINISHED], 0.75):
+        raise InvalidInput(
+            f"condition {quoted(words)} wants an unknown state: write {named} for its success, {named}={FINISHED} for "
+            "any end, =Failed or =Running"
+        )
     if end[2] != FINISHED:
         raise InvalidInput(f"condition {quoted(words)} wants an unknown state: did you mean {FINISHED}?")
     if end[3]:
         raise InvalidInput(f"condition {quoted(words)} has a value and the state {FINISHED}: leave one of them out")
     return JobEnd("Job", named.name, named.namespace, FINISHED)
+
+
+def _refuse_kubectl_form(words: str) -> None:
+    """Raise `InvalidInput` with the right form if a condition is written like the arguments of `kubectl wait`."""
+    for pattern, form, remark in _KUBECTL_FORMS:
+        if found := re.fullmatch(pattern, words):
+            meant = found.expand(form)
+            parse_condition(meant)  # if that form is refused too, its error is the more useful one
+            raise InvalidInput(f"condition {quoted(words)} is written as for kubectl: write {meant}{remark}")
 
 
 def _parse_selector(words: str, kind: str, labels: str, bracket: str, rest: str) -> JobSelector:
@@ -152,7 +177,10 @@ def _parse_field(words: str, named: Condition, field: str) -> StatusField:
     what = f"condition {quoted(words)}"
     # The status of a Service has nothing but lists.
     if named.type in {"Job", "Service"} or is_in_redis(named):
-        raise InvalidInput(f"{what} reads a status field, which a {named.type} does not allow: name a state instead")
+        raise InvalidInput(
+            f"{what} reads a status field, which a {named.type} does not allow: name a state instead, as in "
+            f"{named}={named.wanted}"
+        )
     if named.namespace:
         raise InvalidInput(f"{what} reads a status field, which needs the pod's own namespace: leave out the namespace")
     found = _PATH_AND_VALUE.fullmatch(field)

@@ -39,6 +39,16 @@ class ApiKind(NamedTuple):
         """True for Secrets."""
         return not self.group and self.name.lower() in {"secret", "secrets"}
 
+    @property
+    def instead_of_waiting(self) -> str:
+        """What to use in place of a condition on a kind that never becomes ready; empty for other kinds."""
+        name = self.name.lower()
+        if self.group in {"", "batch"} and name in {"cronjob", "cronjobs", "cj"}:
+            return "select its Jobs by their labels in wait-for, as in job[LABEL=VALUE]"
+        if self.is_secret or (not self.group and name in {"configmap", "configmaps", "cm"}):
+            return "mount it, so that the pod starts once it exists, or name the object that makes it, as in job/NAME"
+        return ""
+
     def __str__(self) -> str:
         if self.version:
             return f"{self.name}.{self.version}.{self.group}"
