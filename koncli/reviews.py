@@ -110,7 +110,10 @@ def _review_foreign(reviews: Reviews, part: Part, template: PodTemplate, default
     pod = {**template.body, "spec": {"restartPolicy": policy, **spec}}
     metadata = {"name": part.id.partition("/")[2], "annotations": part.annotations if count == 1 else {}}
     where = Template("Job" if is_job else "Workload")
-    workload = {"kind": where.kind, "metadata": metadata, "spec": {**template.maker, "template": pod}}
+    maker = {**template.maker, "template": pod}
+    if kind == "JobSet":
+        maker.setdefault("completionMode", "Indexed")  # as JobSet's own webhook does
+    workload = {"kind": where.kind, "metadata": metadata, "spec": maker}
     try:
         reviews.warn(part, inspect(where, workload, {}, defaults), workload)
     except InvalidInput as error:

@@ -11,6 +11,7 @@ from konductor_core.gates.evaluate import GATES_FROM, may_look, reference_of
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.wait_conditions import JobSelector, StatusField, is_in_redis
 from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.doubts import kind_doubt
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -83,6 +84,8 @@ def doubtful(search: Search) -> None:
     for wanted in _conditions(pipeline):
         if wanted.ref in search.explained or (wanted.waiter, wanted.ref) in pipeline.selections.cron_jobs:
             continue
+        if wanted.waiter.kind != Kind.GATE and kind_doubt(wanted.condition):
+            continue  # the webhook's review has the remedy
         if why := _obstacle(pipeline, wanted, used):
             pipeline.warn(wanted.part, wanted.words[-1], [f"{wanted.waiter.id} waits for {wanted.name}, but {why}"])
         elif why := _why_unjudged(pipeline, wanted):

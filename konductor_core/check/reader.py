@@ -17,11 +17,12 @@ from konductor_core.check.workloads import Workload
 from konductor_core.errors import InvalidInput
 from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.manifests import Manifest
+from konductor_core.pods.added_metadata import JOB_NAME_LABELS
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.doubts import doubts
 from konductor_core.pods.plan import Plan, is_sidecar
-from konductor_core.pods.variables import Variables
+from konductor_core.pods.variables import Variables, missing_values
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeObject
@@ -135,7 +136,7 @@ def _add(pipeline: Pipeline, part: Part, namespace: str) -> None:
 def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate) -> Workload:
     template, maker = found.body, found.maker
     spec = mapping_in(template, "spec")
-    wanted = _coordination(pipeline, ref, part, template)
+    wanted = _coordination(pipeline, ref, part, found)
     plan = Plan.of(wanted, items_in(spec, "initContainers"))
     endless = ref.kind in REPLICATED or spec.get("restartPolicy", "Always") == "Always"
     first, end = planned(plan, ref.namespace, lambda init: _commands(pipeline, [init], ref.namespace, are_init=True))
@@ -167,11 +168,11 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
     )
 
 
-def _coordination(pipeline: Pipeline, ref: ObjectRef, part: Part, template: Json) -> Coordination:
+def _coordination(pipeline: Pipeline, ref: ObjectRef, part: Part, template: PodTemplate) -> Coordination:
     """Parse the annotations of a template, with the values that their variables have in its pods."""
-    metadata = mapping_in(template, "metadata")
+    metadata = mapping_in(template.body, "metadata")
     labels, annotations = mapping_in(metadata, "labels"), mapping_in(metadata, "annotations")
-    names = {"batch.kubernetes.io/job-name": ref.name, "job-name": ref.name}
+    names = dict.fromkeys(JOB_NAME_LABELS, ref.name)
     if "$(" in str(annotations.get(Annotation.ARRIVAL_ID)):  # it may differ from pod to pod
         annotations = {**annotations, Annotation.ARRIVAL_ID: "*"}
     wait_for = str(annotations.get(Annotation.WAIT_FOR, ""))
@@ -183,6 +184,8 @@ def _coordination(pipeline: Pipeline, ref: ObjectRef, part: Part, template: Json
         pipeline.note_opaque(*map(str, annotations.values()))
         if wait_for:
             pipeline.has_unread_conditions = True
+        # The webhook's review names a value that the pods lack too.
+        if wait_for and not missing_values(labels, annotations, ref.kind, template.maker):
             text = f"cannot judge what {ref.id} waits for: only its pods have the values of its variables"
             pipeline.warn(part, Annotation.WAIT_FOR, [text])
         return Coordination()

@@ -6,17 +6,22 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import quoted
-from konductor_core.models.wait_conditions import ends_in_selector, split_at_commas
+from konductor_core.models.gate import WORKLOADS
+from konductor_core.models.wait_conditions import StatusField, ends_in_selector, is_in_redis, split_at_commas
 from konductor_core.pods.annotation_values import Values
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
+from konductor_core.values.api_kinds import ApiKind
+from konductor_core.values.identity import Kind
 from konductor_core.values.references import amount_doubt, key_doubt, split_timeout
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from konductor_core.models.gate import Condition
+    from konductor_core.pods.coordination import Coordination
+    from konductor_core.pods.variables import TemplateVariables
 
-__all__ = ["doubts", "selector_doubts"]
+__all__ = ["doubts", "kind_doubt", "run_doubts", "selector_doubts"]
 
 _LOWEST_PORT: Final = 80
 """From this number on, the value of a Service's condition is more likely meant as a port."""
@@ -43,11 +48,47 @@ def selector_doubts(written: Mapping[str, str]) -> list[str]:
     ]
 
 
+def run_doubts(app: Coordination, variables: TemplateVariables) -> list[str]:
+    """Return a warning if a long-running app has a run and waits for a workload, but for nothing of that run."""
+    if not app.run or app.waits or any(map(_may_have_run, app.conditions)):
+        return []
+    for condition in filter(_is_workload, app.conditions):
+        # A variable can make the condition differ from release to release.
+        if "$(" not in variables.restored(f"{condition}={condition.wanted}"):
+            text = (
+                f"{Annotation.RUN} does not apply to {condition}, so the last release can meet that condition: if "
+                "this release must come first, also wait for a Job of the same run"
+            )
+            return [text]
+    return []
+
+
+def _may_have_run(condition: Condition) -> bool:
+    """Tell if a condition names Jobs, or a resource that may be keyed by the run."""
+    if is_in_redis(condition):
+        return bool(condition.key) or Kind(condition.type).opens
+    return condition.type == "Job"
+
+
+def _is_workload(condition: Condition) -> bool:
+    kind = ApiKind.parse(condition.type.lower())
+    return condition.type in WORKLOADS or (kind.group == "argoproj.io" and kind.name in {"rollout", "rollouts", "ro"})
+
+
+def kind_doubt(condition: Condition) -> str:
+    """Return a warning if a condition needs a status condition of a kind that has none."""
+    instead = ApiKind.parse(condition.type).instead_of_waiting
+    if not instead or isinstance(condition, StatusField):
+        return ""
+    return f"{condition} never becomes {condition.wanted}: {instead}"
+
+
 def _of(annotation: Annotation, values: Values) -> Iterator[str]:
     if annotation in WAITS.values():
         yield from (key_doubt(split_timeout(entry)[0]) for entry in values.words(annotation))
     elif annotation is Annotation.WAIT_FOR:
         yield from map(_address_doubt, values.conditions(annotation))
+        yield from map(kind_doubt, values.conditions(annotation))
     elif annotation in ARRIVES.values():
         yield from map(key_doubt, values.words(annotation))
     elif annotation in ACQUIRES.values():

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, quoted
 from konductor_core.models.wait_conditions import ends_in_field_value, ends_in_selector
+from konductor_core.pods.added_metadata import is_added
 from konductor_core.pods.annotation_values import Values
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.values.durations import to_ms
@@ -23,16 +24,15 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from datetime import datetime
 
-__all__ = ["TemplateVariables", "Variables", "need_schedule"]
+    from konductor_core.values.shapes import Json
+
+__all__ = ["TemplateVariables", "Variables", "missing_values", "need_schedule"]
 
 _VARIABLE: Final = re.compile(r"\$\(([^()]*)(\)?)")
 _SCHEDULED: Final = re.compile(r"scheduled(?:([-+])([^:]*))?:(.*)", re.DOTALL)
 _FORMAT: Final = re.compile(r"(?:[^%]|%[YmdHMSjGVuy])+")
 _BEFORE_KEY: Final = re.compile(r"[^/:=]*/(?:[^:]*/)?[^:=]*")
 """The part of an entry that a variable may follow: a name, a slash, and perhaps a part of the key."""
-
-_ADDED: Final = frozenset({"job-name", "controller-uid", "pod-template-hash", "controller-revision-hash"})
-"""Labels without a prefix that Kubernetes adds to pods."""
 
 _TEXTS: Final = (Annotation.RUN, Annotation.ARRIVAL_ID)
 """The annotations that may have variables anywhere."""
@@ -46,6 +46,21 @@ _WITH_AMOUNTS: Final = (Annotation.ACQUIRE_SEMAPHORE, Annotation.ACQUIRE_RWMUTEX
 def need_schedule(annotations: Mapping[str, object]) -> bool:
     """Return whether the annotations of a pod have the variable `$(scheduled…)`."""
     return any("$(scheduled" in str(annotations.get(name)) for name in _REPLACED)
+
+
+def missing_values(labels: Json, annotations: Json, kind: str, maker: Json) -> list[str]:
+    """Return what the variables of a template name and its pods lack, as in `label version`. Such pods are refused.
+
+    `kind` is that of the workload, and `maker` the spec around the template.
+    """
+    sources = {"label": labels, "annotation": annotations}
+    missing = set()
+    for annotation in _REPLACED:
+        for variable in _VARIABLE.finditer(str(annotations.get(annotation, ""))):
+            source, _, name = variable[1].partition(":")
+            if source in sources and not sources[source].get(name) and not is_added(source, name, kind, maker):
+                missing.add(f"{source} {name}")
+    return sorted(missing)
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,11 +167,9 @@ def _check_place(variable: re.Match[str], annotation: Annotation) -> None:
 class TemplateVariables(Variables):
     """The variables of a pod template. Each gets a word as its value, because only pods have their values.
 
-    `restored` puts the variables back into messages. `missing` are the labels and annotations that the template lacks:
-    without them, its pods are refused.
+    `restored` puts the variables back into messages.
     """
 
-    missing: list[str] = field(default_factory=list)
     _variables: dict[str, str] = field(default_factory=dict)
 
     def restored(self, message: str) -> str:
@@ -176,8 +189,5 @@ class TemplateVariables(Variables):
         self._variables[word] = variable[0]
         return word
 
-    def _text(self, source: str, name: str) -> str:
-        is_added = "/" in name or name in _ADDED
-        if not is_added and name not in (self.labels if source == "label" else self.annotations):
-            self.missing.append(f"{source} {name}")
+    def _text(self, source: str, name: str) -> str:  # noqa: ARG002 - `missing_values` looks the name up
         return name

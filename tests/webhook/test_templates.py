@@ -72,7 +72,10 @@ def test_the_pods_of_a_deployment_have_no_scheduled_time() -> None:
 
 def test_a_template_without_the_label_of_a_variable_gets_a_warning() -> None:
     assert said(verdict("Job", maker("Job", {"run": "$(label:region)"}))) == [
-        "its pods are refused unless something gives them the label region"
+        (
+            "its pods are refused unless something gives them the label region: add that to the pod template, or "
+            "replace the variable"
+        )
     ]
 
 

@@ -11,9 +11,9 @@ from konductor_core.check.check import check_alone
 from konductor_core.errors import InvalidInput, KonductorError, Superseded, quoted
 from konductor_core.pods.annotations import Annotation, resembled
 from konductor_core.pods.coordination import Coordination
-from konductor_core.pods.doubts import selector_doubts
+from konductor_core.pods.doubts import run_doubts, selector_doubts
 from konductor_core.pods.plan import Plan
-from konductor_core.pods.variables import TemplateVariables
+from konductor_core.pods.variables import TemplateVariables, missing_values
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import items, mapping
 from konductor_webhook.injection.checks import overrun
@@ -83,7 +83,14 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
     except InvalidInput as error:
         message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
         raise InvalidInput(message, hint=error.hint) from None
-    found += [f"its pods are refused unless something gives them the {each}" for each in variables.missing]
+    if injection.wanted.inject:
+        found += [
+            f"its pods are refused unless something gives them the {missing}: add that to the pod template, or "
+            "replace the variable"
+            for missing in missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
+        ]
+    if not where.kind.endswith("Job") and template.spec.get("restartPolicy", "Always") == "Always":
+        found += run_doubts(injection.wanted, variables)
     if injection.wanted.asks:
         found += selector_doubts(template.annotations)
         found += _warnings(where, injection.wanted, _at(document, where.maker))
