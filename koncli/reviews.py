@@ -8,9 +8,10 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.check import check_alone
+from konductor_core.check.doubts import Doubt
 from konductor_core.check.findings import Finding, finding
 from konductor_core.check.parts import mapping_in
-from konductor_core.check.templates import templates_in
+from konductor_core.check.templates import JOB_MAKERS, templates_in
 from konductor_core.errors import InvalidInput
 from konductor_core.models.manifests import is_of_other_group
 from konductor_core.values.identity import API_VERSION
@@ -32,8 +33,6 @@ __all__ = ["Reviews", "reviews_of"]
 
 _WORKLOAD_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
 _NAME_LENGTHS: Final = {"CronJob": 52, "Job": 63, **dict.fromkeys(("Deployment", "StatefulSet", "Pod"), NAME_MAX)}
-_JOB_MAKERS: Final = frozenset({"JobSet", "ScaledJob"})
-"""Custom kinds whose pods belong to Jobs."""
 
 
 @dataclass(slots=True)
@@ -42,7 +41,7 @@ class Reviews:
 
     known: set[str]
     refusals: list[Finding] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
+    doubts: list[Doubt] = field(default_factory=list)
 
     def warn(self, part: Part, warnings: Iterable[str], workload: Json | None = None) -> None:
         """Add the webhook's warnings, except what it finds in a `workload` alone. The whole check says that better."""
@@ -50,7 +49,7 @@ class Reviews:
         alone = check_alone(workload) if texts and workload else []
         for text in texts:
             if text not in self.known and text not in alone:
-                self.warnings.append(part.warning(part.word_in(text), f"{part.id}: {text}"))
+                self.doubts.append(Doubt(part, part.word_in(text), f"{part.id}: {text}"))
 
 
 def reviews_of(parts: Sequence[Part], pipeline: Pipeline) -> Reviews:
@@ -105,7 +104,7 @@ def _is_reviewed(part: Part) -> bool:
 def _review_foreign(reviews: Reviews, part: Part, template: PodTemplate, defaults: Defaults, count: int) -> None:
     """Review one of the `count` templates of a custom resource. Its operator may change the pods, so only warn."""
     kind, spec = str(part.body.get("kind")), mapping_in(template.body, "spec")
-    is_job = kind in _JOB_MAKERS or not template.maker.keys().isdisjoint({"completions", "parallelism", "backoffLimit"})
+    is_job = kind in JOB_MAKERS or not template.maker.keys().isdisjoint({"completions", "parallelism", "backoffLimit"})
     policy = template.maker.get("restartPolicy") or ("OnFailure" if is_job else "Always")
     pod = {**template.body, "spec": {"restartPolicy": policy, **spec}}
     metadata = {"name": part.id.partition("/")[2], "annotations": part.annotations if count == 1 else {}}

@@ -18,29 +18,41 @@ if TYPE_CHECKING:
     from konductor_core.check.parts import Part
 
 EXIT_CODES: Final = {"never": 6, "unknown": 4}
+_NO_MANIFEST: Final = "the input has no manifest: see whether the command that renders it has failed"
 
 
 @click.command("check", cls=Command, example="koncli check examples/etl-pipeline")
 @click.argument("paths", nargs=-1, metavar="[DIR|FILE]...")
 @files_option
+@click.option("--strict", is_flag=True, help="Take the input for a whole release, so that what it lacks is a finding.")
 @click.pass_obj
-def check(app: App, paths: tuple[str, ...], files: tuple[str, ...]) -> None:
+def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: bool) -> None:
     """Find what can never finish in manifests, before anything runs. No output means that nothing was found.
 
     Reads files, folders, and stdin for -. Finds barriers that expect more than the manifests can bring, objects that
     none of them defines, cycles of waits, requests for more permits than there are, locks that are held forever, and
     waits that are longer than a deadline. Give all manifests of a pipeline together.
 
+    With --strict, it also finds an input without manifests, a selector that too few Jobs meet, and a wait for a hook
+    that is deleted before the waiting workload is applied.
+
     With -o json, `answer` is never, fine, or unknown: the commands of a shell script may or may not run.
 
     Exit codes: 0 nothing was found, 4 something may never finish, 6 something can never finish.
     """
+    from konductor_core.check.check import Report
+    from konductor_core.check.findings import Finding
     from konductor_core.check.parts import read_parts
 
     if not paths and not files:
         raise InvalidInput("no manifests given: name a file, a folder, or - for stdin", hint="see koncli check --help")
-    parts = [part for source, text in read_texts(paths + files) for part in read_parts(text, source)]
-    report = examine(parts, app.flags.namespace)
+    texts = list(read_texts(paths + files))
+    parts = [part for source, text in texts for part in read_parts(text, source)]
+    if strict and not any(part.body.get("kind") for part in parts):
+        source = texts[0][0] if texts else (paths + files)[0]
+        report = Report((Finding(source, 1, _NO_MANIFEST),))
+    else:
+        report = examine(parts, app.flags.namespace, is_whole=strict)
     for warning in report.warnings:
         message(warning)
     app.out.show(report.to_dict, lambda: "\n".join(map(str, report.findings)), [report.answer])
@@ -48,18 +60,20 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...]) -> None:
         sys.exit(EXIT_CODES[report.answer])
 
 
-def examine(parts: list[Part], namespace: str | None = None) -> Report:
+def examine(parts: list[Part], namespace: str | None = None, *, is_whole: bool = False) -> Report:
     """Return what the webhook would refuse of these documents, or else what can never finish; and all warnings.
 
-    `namespace` is that of `-n`.
+    `namespace` is that of `-n`, and `is_whole` is `--strict`.
     """
     from dataclasses import replace
 
     from koncli.reviews import reviews_of
     from konductor_core.check.check import Report, check
+    from konductor_core.check.doubts import once_per_cause
     from konductor_core.check.reader import home_of, read_pipeline
 
     pipeline = read_pipeline(parts, home_of(parts, namespace))
+    pipeline.is_whole = is_whole
     reviews = reviews_of(parts, pipeline)
     report = Report(tuple(reviews.refusals)) if reviews.refusals else check(pipeline)
-    return replace(report, warnings=tuple(dict.fromkeys((*reviews.warnings, *report.warnings))))
+    return replace(report, warnings=tuple(dict.fromkeys((*once_per_cause(reviews.doubts), *report.warnings))))

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.check import conditions, conflicts, holds, latches, locks, order, runs, sharing, wait_for
+from konductor_core.check import conditions, conflicts, holds, latches, lifetimes, locks, order, runs, sharing, wait_for
+from konductor_core.check.doubts import once_per_cause
 from konductor_core.check.findings import TRIALS, Search
 from konductor_core.check.parts import Part
 from konductor_core.check.reader import read_pipeline
@@ -29,6 +30,8 @@ _CAUSES: Final = (
     conditions.impossible,
     wait_for.scaled_to_zero,
     wait_for.of_other_run,
+    wait_for.too_few_jobs,
+    lifetimes.of_awaited_jobs,
     holds.endless_holds,
     locks.too_few_permits,
     locks.never_resumed,
@@ -46,6 +49,7 @@ _CAUSES: Final = (
 
 _DOUBTS: Final = (
     conditions.doubtful,
+    conditions.contradictory,
     runs.unkeyed,
     runs.without_key,
     runs.opens_early,
@@ -57,7 +61,6 @@ _DOUBTS: Final = (
     conflicts.skipped_arrivals,
     wait_for.selected_without_run,
     order.created_too_late,
-    wait_for.deleted_too_soon,
     wait_for.forgotten_failures,
     wait_for.running_jobs,
     wait_for.short_histories,
@@ -96,7 +99,7 @@ def check(pipeline: Pipeline) -> Report:
     findings = tuple(sorted(set(findings)))
     for doubt in _DOUBTS:
         doubt(search)
-    warnings = [*dict.fromkeys(pipeline.warnings)]
+    warnings = once_per_cause(pipeline.doubts)
     if (untried := search.trials - TRIALS) > 0:
         warnings.append(
             f"warning: the limit of {TRIALS} orders of events was reached, so {untried} more were not tried, and "

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.findings import finding
 from konductor_core.check.latches import VERBS, awaited_objects, generated_name
 from konductor_core.explain.live.sentences import counted
 from konductor_core.gates.evaluate import GATES_FROM, may_look, reference_of
+from konductor_core.gates.exclusions import exclude_each_other
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec
-from konductor_core.models.wait_conditions import JobSelector, StatusField, is_in_redis
+from konductor_core.models.wait_conditions import FINISHED, JobSelector, StatusField, is_in_redis
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.doubts import kind_doubt
 from konductor_core.values.identity import Kind
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["doubtful", "impossible", "keys_of_unkeyed"]
+__all__ = ["contradictory", "doubtful", "impossible", "keys_of_unkeyed"]
 
 _STATES_OF_USE: Final = frozenset({"Held", "Locked", "ReadLocked", "WriteLocked", "Full", "Running", "Waiting", "Done"})
 """A lock, a once or a wait group has these states only if something uses it."""
@@ -91,6 +93,24 @@ def doubtful(search: Search) -> None:
         elif why := _why_unjudged(pipeline, wanted):
             text = f"cannot judge {wanted.name}, for which {wanted.waiter.id} waits: {why}"
             pipeline.warn(wanted.part, wanted.words[-1], [text])
+
+
+def contradictory(search: Search) -> None:
+    """Warn of two conditions of one pod or gate that cannot be met at the same time."""
+    earlier: dict[tuple[int, ObjectRef], list[Condition]] = defaultdict(list)
+    for wanted in _conditions(search.pipeline):
+        # The waiter's name would not do: two hooks may share a name, as do the templates of a custom resource.
+        others = earlier[id(wanted.part), wanted.ref]
+        for other in others:
+            if exclude_each_other(other, wanted.condition):
+                text = (
+                    f"{wanted.waiter.id} waits for {wanted.name} to be both {other.wanted} and "
+                    f"{wanted.condition.wanted}, which exclude each other: keep one of them"
+                )
+                if wanted.ref.kind == "Job" and wanted.waiter.kind != Kind.GATE:
+                    text += f", or write ={FINISHED} for any end"
+                search.pipeline.warn(wanted.part, wanted.words[-1], [text])
+        others.append(wanted.condition)
 
 
 def _conditions(pipeline: Pipeline) -> Iterator[_Wanted]:

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING
 
+from konductor_core.check.doubts import Doubt
 from konductor_core.check.latches import VERBS, missing_graph
-from konductor_core.check.tools import ARGO_CD, HELM
+from konductor_core.check.tools import HELM, tools_of
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
@@ -27,17 +28,16 @@ __all__ = ["created_too_late"]
 def created_too_late(search: Search) -> None:
     """Warn once of each workload that cannot start with what exists at its turn."""
     told: set[int] = set()
-    for tool in (HELM, ARGO_CD):
-        is_used = any(part.annotations.keys() & tool.annotations for _, part in search.pipeline.definitions)
-        for operation in tool.operations if is_used else ():
-            for at, word, text in _stuck(search, tool, operation):
+    for tool in tools_of(part for _, part in search.pipeline.definitions):
+        for operation in tool.operations:
+            for at, doubt in _stuck(search, tool, operation):
                 if at not in told:
                     told.add(at)
-                    search.pipeline.warn(search.pipeline.workloads[at].part, word, [text])
+                    search.pipeline.doubts.append(doubt)
 
 
-def _stuck(search: Search, tool: Tool, operation: str) -> Iterator[tuple[int, str, str]]:
-    """Yield each workload that is stuck during an operation, the annotation of its step, and the warning."""
+def _stuck(search: Search, tool: Tool, operation: str) -> Iterator[tuple[int, Doubt]]:
+    """Yield each workload that is stuck during an operation, and the warning."""
     pipeline = search.pipeline
     turns = _turns(pipeline, tool, operation)
     for absent, waiters in _stages(pipeline, tool, operation).items():
@@ -52,7 +52,10 @@ def _stuck(search: Search, tool: Tool, operation: str) -> Iterator[tuple[int, st
                 text = f"{waiter.ref.id} {VERBS[step.verb]} {waiter.name_of(named)}"
                 if late != named.parent:
                     text += f", which needs {waiter.name_of(late)}"
-                yield at, step.words_for(named)[0], f"{text}, {_reason(tool, operation, waiter, late, turns.get(late))}"
+                text += f", {_reason(tool, operation, waiter, late, turns.get(late))}"
+                # The waiters of one phase have one remedy, whether they name the late resource or need it indirectly.
+                own = tool.turn(waiter.part, operation)
+                yield at, Doubt(waiter.part, step.words_for(named)[0], text, cause=(late, own and own.hook))
 
 
 def _turns(pipeline: Pipeline, tool: Tool, operation: str) -> dict[ObjectRef, Turn]:

@@ -7,6 +7,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from konductor_core.check.doubts import Doubt
 from konductor_core.check.selectors import Selections
 from konductor_core.models.gate import STATES
 from konductor_core.values.names import NAME_MAX
@@ -53,8 +54,10 @@ class Pipeline:
     """The steps that arrive at or open an object: the numbers of the workload and of the step."""
     opaque: set[str] = field(default_factory=set)
     """The names in the texts of programs that may use objects through the library, their arguments and variables."""
-    warnings: list[str] = field(default_factory=list)
+    doubts: list[Doubt] = field(default_factory=list)
     """What may be a slip although it can work, each with its place."""
+    is_whole: bool = False
+    """True if the manifests are a whole release, so that no Job comes from elsewhere."""
 
     def behind(self, service: ObjectRef) -> list[int]:
         """Return the numbers of the workloads whose pods a Service selects; none for anything else."""
@@ -103,7 +106,7 @@ class Pipeline:
             if isinstance(text, Typo):
                 self.typos.append((part, word, text))
             else:
-                self.warnings.append(part.warning(word, text))
+                self.doubts.append(Doubt(part, word, text))
 
     def note_typos(self, part: Part, warnings: Iterable[str]) -> None:
         """Keep the typos among the webhook's warnings. Its review gives the other warnings."""

@@ -163,6 +163,7 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
         labels=mapping_in(mapping_in(template, "metadata"), "labels"),
         job_labels=job_labels(ref.kind, part.body, template),
         run_pattern=str(annotations_of(template).get(Annotation.RUN, "")),
+        wait_pattern=str(annotations_of(template).get(Annotation.WAIT_FOR, "")),
         deadline_ms=min((each * SECOND for each in deadlines if each), default=None),
         **pod_counts(ref.kind, found),
     )

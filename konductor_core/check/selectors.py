@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
+from konductor_core.check.templates import JOB_MAKERS
 from konductor_core.explain.live.sentences import counted
 from konductor_core.gates.selections import is_of_run
 from konductor_core.models.wait_conditions import FINISHED, JobSelector
+from konductor_core.pods.added_metadata import JOB_NAME_LABELS
 from konductor_core.values.selectors import selects
 
 if TYPE_CHECKING:
@@ -17,7 +19,16 @@ if TYPE_CHECKING:
     from konductor_core.check.workloads import Workload
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["Selections"]
+__all__ = ["JobWait", "Selections"]
+
+
+class JobWait(NamedTuple):
+    """A wait for the end of the `jobs` that a name or a selector stands for, of which `needed` must exist."""
+
+    waiter: Workload
+    ref: ObjectRef
+    jobs: list[Workload]
+    needed: int = 1
 
 
 class Selections:
@@ -25,6 +36,7 @@ class Selections:
 
     `without_run` has each waiter with a run, and a Job that it does not wait for only because that Job has none.
     `uncounted` has each waiter, its selector of several Jobs that lacks their number, and one of those Jobs.
+    `waits` are the selectors with their Jobs. `unmet` are those with a gap that no workload of the manifests can fill.
     """
 
     def __init__(self, workloads: Sequence[Workload]) -> None:
@@ -33,6 +45,8 @@ class Selections:
         self.cron_jobs: dict[tuple[ObjectRef, ObjectRef], list[Workload]] = {}
         self.without_run: list[tuple[Workload, Workload]] = []
         self.uncounted: list[tuple[Workload, ObjectRef, Workload]] = []
+        self.waits: list[JobWait] = []
+        self.unmet: list[tuple[Workload, ObjectRef]] = []
 
     def with_named_jobs(self, waiter: Workload) -> Workload:
         """Return a workload that waits for each selected Job by name. A selector stays if other Jobs may meet it."""
@@ -44,22 +58,57 @@ class Selections:
     def _resolved(self, waiter: Workload, step: Step, selector: JobSelector) -> list[Step]:
         labelled = [each for each in self._workloads if each is not waiter and _has_labels(each, step.ref)]
         selected = [each for each in labelled if _may_be_of_run(each, waiter)]
-        self.without_run += [(waiter, each) for each in labelled if waiter.run and not each.run]
-        if len(selected) > (selector.value or 1) and selector.wanted != FINISHED:
+        needed = selector.value or 1
+        if len(selected) > needed and selector.wanted != FINISHED:
             self.uncounted += [(waiter, step.ref, each) for each in selected]
-        jobs = [each.ref for each in selected if each.ref.kind == "Job"]
+        jobs = [each for each in selected if each.ref.kind == "Job"]
+        self.waits.append(JobWait(waiter, step.ref, jobs, needed))
         steps = [
-            replace(step, objects={job: 0}, condition=replace(selector, name=job.name, value=None)) for job in jobs
+            replace(step, objects={job.ref: 0}, condition=replace(selector, name=job.ref.name, value=None))
+            for job in jobs
         ]
-        if len(selected) < (selector.value or 1):
-            found = f"only {counted(len(selected), 'Job')}" if selected else "no Job"
-            and_run = f" and the run {waiter.run_pattern}" if waiter.run else ""
-            self.gaps[waiter.ref, step.ref] = f"these manifests have {found} with these labels{and_run}"
-        elif len(jobs) < len(selected):
+        if len(selected) < needed:
+            self.gaps[waiter.ref, step.ref] = _gap(waiter, step.ref, labelled, len(selected))
+            if not self._may_have_enough(waiter, step.ref, needed):
+                self.unmet.append((waiter, step.ref))
+            return [*steps, step]
+        self.without_run += [(waiter, each) for each in labelled if waiter.run and not each.run]
+        if len(jobs) < len(selected):
             self.cron_jobs[waiter.ref, step.ref] = [each for each in selected if each.ref.kind == "CronJob"]
-        else:
-            return steps
-        return [*steps, step]
+            return [*steps, step]
+        return steps
+
+    def _may_have_enough(self, waiter: Workload, selector: ObjectRef, needed: int) -> bool:
+        """Tell if a cluster may have enough Jobs for a selector, although the manifests do not show them."""
+        neighbours = [workload for workload in self._workloads if workload.ref.namespace == selector.namespace]
+        if not neighbours or any(workload.ref.kind in JOB_MAKERS for workload in neighbours):
+            return True
+        possible = []
+        for job in neighbours:
+            if job is waiter or job.job_labels is None:
+                continue
+            labels = dict(job.job_labels)
+            if labels == job.labels:  # a Job without labels gets those of its pods, with its name among them
+                labels |= dict.fromkeys(JOB_NAME_LABELS, job.ref.name)
+            is_run_unknown = bool(job.run_pattern) and not job.run
+            if selects(selector.name, labels) and (is_run_unknown or _may_be_of_run(job, waiter)):
+                possible.append(job)
+        return len(possible) >= needed or any(job.ref.kind == "CronJob" for job in possible)
+
+
+def _gap(waiter: Workload, selector: ObjectRef, labelled: Sequence[Workload], count: int) -> str:
+    """Say how many Jobs a selector has, and why a Job with its labels is not among them."""
+    found = f"only {counted(count, 'Job')}" if count else "no Job"
+    text = f"these manifests have {found} with these labels"
+    if waiter.run:
+        text += f" and the run {waiter.run_pattern}"
+    for job in labelled:
+        if not _may_be_of_run(job, waiter):
+            run = f"the run {job.run or job.run_pattern}" if job.run_pattern else "no run"
+            return f"{text} ({waiter.name_of(job.ref)} has {run})"
+    if _has_labels(waiter, selector):
+        return f"{text} (a selector never selects the pod's own Job)"
+    return text
 
 
 def _has_labels(workload: Workload, selector: ObjectRef) -> bool:

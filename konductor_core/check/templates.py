@@ -11,9 +11,11 @@ from konductor_core.values.names import COUNT_MAX
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-__all__ = ["REPLICATED", "PodTemplate", "job_labels", "pod_counts", "templates_in"]
+__all__ = ["JOB_MAKERS", "REPLICATED", "PodTemplate", "job_labels", "pod_counts", "templates_in"]
 
 REPLICATED: Final = frozenset({"Deployment", "StatefulSet", "ReplicaSet", "ReplicationController"})
+JOB_MAKERS: Final = frozenset({"JobSet", "ScaledJob"})
+"""Custom kinds whose pods belong to Jobs."""
 _COUNTED: Final = frozenset({*REPLICATED, "Job", "CronJob", "JobSet", "Pod"})
 """Kinds whose number of pods is known. Others may have any number."""
 

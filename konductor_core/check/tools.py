@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from konductor_core.check.parts import Part
 
-__all__ = ["ARGO_CD", "HELM", "Tool", "Turn"]
+__all__ = ["ARGO_CD", "HELM", "Tool", "Turn", "tools_of"]
 
 _HELM_HOOK: Final = "helm.sh/hook"
 _HELM_WEIGHT: Final = "helm.sh/hook-weight"
@@ -17,6 +17,8 @@ _ARGO_HOOK: Final = "argocd.argoproj.io/hook"
 _ARGO_WAVE: Final = "argocd.argoproj.io/sync-wave"
 _HELM_KEEPS: Final = "helm.sh/resource-policy", "keep"
 _ARGO_KEEPS: Final = "argocd.argoproj.io/sync-options", "Delete=false"
+_HELM_DELETES: Final = "helm.sh/hook-delete-policy", "hook-succeeded"
+_ARGO_DELETES: Final = "argocd.argoproj.io/hook-delete-policy", "HookSucceeded"
 
 _BEFORE, _ORDINARY, _AFTER = range(3)
 _HELM_KINDS: Final = ("Service", "DaemonSet", "Pod", "ReplicaSet", "Deployment", "StatefulSet", "Job", "CronJob")
@@ -44,12 +46,14 @@ _AS_ARGO_HOOK: Final = {
 class Turn(NamedTuple):
     """When a tool creates a document: after all of a lower `rank`, as this `hook` or as an ordinary resource.
 
-    If it `blocks`, the tool goes on only when it is ready or has ended.
+    If it `blocks`, the tool goes on only when it is ready or has ended. A hook that `repeats` is created again in a
+    later phase of the operation.
     """
 
     rank: tuple[int, int, str, int]
     hook: str
     blocks: bool
+    repeats: bool = False
 
     @property
     def follows_deletion(self) -> bool:
@@ -61,7 +65,8 @@ class Tool(NamedTuple):
     """`turn` gets a document and one of the `operations`, of which the first installs. It may not create the document.
 
     The `annotations` are that of hooks, and that of the order within a phase, which the tool calls a `level`.
-    `keeping` is the annotation and the value that exempt a document from deletion.
+    `keeping` is the annotation and the value that exempt a document from deletion, and `deleting` has those that
+    delete a hook after its success. `update` is the operation that brings the next release.
     """
 
     name: str
@@ -70,30 +75,46 @@ class Tool(NamedTuple):
     level: str
     keeping: tuple[str, str]
     turn: Callable[[Part, str], Turn | None]
+    deleting: tuple[tuple[str, str], ...]
+    update: str
+
+    def delete_policy(self, part: Part) -> str:
+        """Return the policy by which the tool deletes a hook after its success, or nothing."""
+        if part.annotations.keys().isdisjoint({_HELM_HOOK, _ARGO_HOOK}):
+            return ""
+        return next((policy for annotation, policy in self.deleting if policy in part.listed(annotation)), "")
+
+
+def tools_of(parts: Iterable[Part]) -> list[Tool]:
+    """Return the tools whose annotations are in these documents."""
+    annotations = {name for part in parts for name in part.annotations}
+    return [tool for tool in (HELM, ARGO_CD) if annotations.intersection(tool.annotations)]
 
 
 def _helm_turn(part: Part, operation: str) -> Turn | None:
     """Helm creates hooks one by one, by weight, name and kind. It waits for those that are Jobs or pods."""
     phases, kind = _HELM_PHASES[operation], str(part.body.get("kind"))
-    hook = min((part.listed(_HELM_HOOK) or {""}) & phases.keys(), key=phases.__getitem__, default=None)
+    hooks = (part.listed(_HELM_HOOK) or {""}) & phases.keys()
+    hook = min(hooks, key=phases.__getitem__, default=None)
     if hook is None:
         return None
     if not hook:
         return Turn((_ORDINARY, 0, "", 0), hook, blocks=kind != "CronJob")
     place = _HELM_KINDS.index(kind) if kind in _HELM_KINDS else len(_HELM_KINDS)
     rank = phases[hook], _number(part, _HELM_WEIGHT), part.id.partition("/")[2], place
-    return Turn(rank, hook, blocks=kind in {"Job", "Pod"})
+    return Turn(rank, hook, blocks=kind in {"Job", "Pod"}, repeats=len(hooks) > 1)
 
 
 def _argo_turn(part: Part, operation: str) -> Turn | None:
     """Argo CD applies a wave at once, and waits until all of it is healthy. It also runs the hooks of Helm."""
     hooks = part.listed(_ARGO_HOOK) or {_AS_ARGO_HOOK.get(hook, hook) for hook in part.listed(_HELM_HOOK)} or {""}
     phases = _ARGO_PHASES[operation]
-    hook = min(hooks & phases.keys(), key=phases.__getitem__, default=None)
+    hooks &= phases.keys()
+    hook = min(hooks, key=phases.__getitem__, default=None)
     if hook is None:
         return None
     wave = _number(part, _ARGO_WAVE if _ARGO_WAVE in part.annotations else _HELM_WEIGHT)
-    return Turn((phases[hook], wave, "", 0), hook, blocks=part.body.get("kind") != "CronJob")
+    return Turn((phases[hook], wave, "", 0), hook, blocks=part.body.get("kind") != "CronJob", repeats=len(hooks) > 1)
 
 
 def _number(part: Part, annotation: str) -> int:
@@ -103,5 +124,23 @@ def _number(part: Part, annotation: str) -> int:
         return 0
 
 
-HELM: Final = Tool("Helm", tuple(_HELM_PHASES), (_HELM_HOOK, _HELM_WEIGHT), "weight", _HELM_KEEPS, _helm_turn)
-ARGO_CD: Final = Tool("Argo CD", tuple(_ARGO_PHASES), (_ARGO_HOOK, _ARGO_WAVE), "wave", _ARGO_KEEPS, _argo_turn)
+HELM: Final = Tool(
+    "Helm",
+    tuple(_HELM_PHASES),
+    (_HELM_HOOK, _HELM_WEIGHT),
+    "weight",
+    _HELM_KEEPS,
+    _helm_turn,
+    deleting=(_HELM_DELETES,),
+    update="upgrade",
+)
+ARGO_CD: Final = Tool(
+    "Argo CD",
+    tuple(_ARGO_PHASES),
+    (_ARGO_HOOK, _ARGO_WAVE),
+    "wave",
+    _ARGO_KEEPS,
+    _argo_turn,
+    deleting=(_ARGO_DELETES, _HELM_DELETES),
+    update="sync",
+)

@@ -1,12 +1,12 @@
-"""Checks the rules that `wait-for` has beyond those of a gate's conditions, and the Jobs that it may never see."""
+"""Checks the rules that `wait-for` has beyond those of a gate's conditions."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.check.doubts import Doubt
 from konductor_core.check.findings import finding
 from konductor_core.gates.selections import is_of_run
-from konductor_core.gates.wait_for import is_remembered
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import StatusField
 from konductor_core.pods.annotations import Annotation
@@ -21,23 +21,21 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
 
 __all__ = [
-    "deleted_too_soon",
+    "TTL",
+    "WITH_REVISIONS",
     "forgotten_failures",
     "of_other_run",
     "running_jobs",
     "scaled_to_zero",
     "selected_without_run",
     "short_histories",
+    "too_few_jobs",
 ]
 
-_TTL: Final = "ttlSecondsAfterFinished"
+TTL: Final = "ttlSecondsAfterFinished"
 _HISTORY: Final = "successfulJobsHistoryLimit"
 _DAY_S: Final = 86_400
-_WITH_REVISIONS: Final = frozenset({*REPLICATED, "ReplicaSet", "Rollout"})
-_DELETE_POLICIES: Final = {
-    "helm.sh/hook-delete-policy": "hook-succeeded",
-    "argocd.argoproj.io/hook-delete-policy": "HookSucceeded",
-}
+WITH_REVISIONS: Final = frozenset({*REPLICATED, "ReplicaSet", "Rollout"})
 
 
 def scaled_to_zero(search: Search) -> Iterator[Finding]:
@@ -63,6 +61,20 @@ def of_other_run(search: Search) -> Iterator[Finding]:
             yield finding(waiter.part, (Annotation.WAIT_FOR,), text)
 
 
+def too_few_jobs(search: Search) -> Iterator[Finding]:
+    """Find selectors that too few Jobs of a whole release meet."""
+    if not search.pipeline.is_whole:
+        return
+    selections = search.pipeline.selections
+    for waiter, selector in selections.unmet:
+        search.explained.add(selector)
+        text = (
+            f"{waiter.ref.id} waits for {waiter.name_of(selector)}, but {selections.gaps[waiter.ref, selector]}: "
+            "correct the selector or the runs, or add the Jobs"
+        )
+        yield finding(waiter.part, (Annotation.WAIT_FOR,), text)
+
+
 def selected_without_run(search: Search) -> None:
     """Warn of a Job that has the labels of a selector, but does not count because it lacks the run."""
     for waiter, job in search.pipeline.selections.without_run:
@@ -73,41 +85,21 @@ def selected_without_run(search: Search) -> None:
         search.pipeline.warn(waiter.part, Annotation.WAIT_FOR, [text])
 
 
-def deleted_too_soon(search: Search) -> None:
-    """Warn of an awaited Job that may be gone when a pod needs it."""
-    for waiter, job in _awaited_jobs(search):
-        if not any(ref == job.ref and is_remembered(condition) for ref, condition in waiter.conditions):
-            continue
-        waits = f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}"
-        ttl = job.part.spec.get(_TTL)
-        settings = [policy for annotation, policy in _DELETE_POLICIES.items() if policy in job.part.listed(annotation)]
-        if ttl == 0:
-            settings.append(f"{_TTL}: 0")
-        for setting in settings:
-            text = (
-                f"{waits}, which {setting} deletes when it succeeds, so pods that are created after that may wait for "
-                "ever: keep the Job until they have started"
-            )
-            search.pipeline.warn(job.part, setting, [text])
-        if ttl and not settings and (stranded := _stranded(waiter, job)):
-            search.pipeline.warn(job.part, _TTL, [f"{waits}, which {_TTL} deletes, so {stranded}"])
-
-
 def forgotten_failures(search: Search) -> None:
     """Warn of a selector without a count, if a TTL can take a failed Job out of it while another remains."""
     for waiter, selector, job in search.pipeline.selections.uncounted:
-        if _TTL in job.part.spec:
+        if TTL in job.part.spec:
             text = (
-                f"{waiter.ref.id} would start once {_TTL} has deleted a failed {waiter.name_of(job.ref)}: add the "
+                f"{waiter.ref.id} would start once {TTL} has deleted a failed {waiter.name_of(job.ref)}: add the "
                 f"number of Jobs after {waiter.name_of(selector)}"
             )
-            search.pipeline.warn(waiter.part, Annotation.WAIT_FOR, [text])
+            search.pipeline.doubts.append(Doubt(waiter.part, Annotation.WAIT_FOR, text, cause=(selector, TTL)))
 
 
 def running_jobs(search: Search) -> None:
     """Warn of replicas that wait for a Job to run. Their replacements come after its end."""
     for waiter in search.pipeline.workloads:
-        for ref, condition in waiter.conditions if waiter.ref.kind in _WITH_REVISIONS else ():
+        for ref, condition in waiter.conditions if waiter.ref.kind in WITH_REVISIONS else ():
             if (ref.kind, condition.wanted) == ("Job", "Running"):
                 text = (
                     f"{waiter.ref.id} waits for {waiter.name_of(ref)} to run, so no new replica starts after that Job "
@@ -121,28 +113,14 @@ def short_histories(search: Search) -> None:
     for (waiter, selector), cron_jobs in search.pipeline.selections.cron_jobs.items():
         for cron_job in cron_jobs:
             spec = cron_job.part.spec
-            ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(_TTL)
-            is_short = {_TTL: isinstance(ttl, int) and ttl < _DAY_S, _HISTORY: spec.get(_HISTORY) == 0}
+            ttl = KubeObject(mapping(spec, "jobTemplate")).spec.get(TTL)
+            is_short = {TTL: isinstance(ttl, int) and ttl < _DAY_S, _HISTORY: spec.get(_HISTORY) == 0}
             for setting in filter(is_short.get, is_short):
                 text = (
                     f"{waiter.id} waits for {selector.relative_to(waiter.namespace)}, but {setting} may delete the Job "
                     f"of {cron_job.ref.id} before its pod exists: keep that Job for longer"
                 )
-                search.pipeline.warn(cron_job.part, setting, [text])
-
-
-def _stranded(waiter: Workload, job: Workload) -> str:
-    """Return which pods would wait for ever once a Job is gone, and the remedy; nothing if all remember the Job."""
-    if waiter.ref.kind in _WITH_REVISIONS:
-        if waiter.run and waiter.run == job.run:
-            return ""
-        return (
-            "a changed pod template, or one that had no replicas then, waits for ever: give the pod templates of both "
-            f"the same {Annotation.RUN}, such as the version, or leave out {_TTL}"
-        )
-    if waiter.ref.kind in {"Job", "Pod"} and not waiter.part.spec.get("suspend"):  # its pods are waiting by then
-        return ""
-    return f"pods that {waiter.ref.id} creates after that wait for ever: leave out {_TTL}"
+                search.pipeline.doubts.append(Doubt(cron_job.part, setting, text, subject=waiter.id))
 
 
 def _awaited(search: Search) -> Iterator[tuple[Workload, ObjectRef, list[Workload]]]:

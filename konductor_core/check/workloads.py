@@ -42,6 +42,8 @@ class Workload:
     placed: bool = True
     run: str = ""
     run_pattern: str = ""
+    wait_pattern: str = ""
+    """Its annotation `wait-for` as written."""
     labels: Json = field(default_factory=dict)
     """Those of its pods."""
     job_labels: Json | None = None

@@ -27,3 +27,12 @@ def test_check_apply_and_delete_skip_it(cli, folder):
 def test_a_local_run_skips_it(folder):
     (folder / "pod.yaml").write_text(POD)
     assert len(read_documents([folder]).pods) == 1
+
+
+@pytest.mark.parametrize("text", EMPTY)
+def test_a_whole_release_has_a_manifest(cli, tmp_path, text):
+    file = tmp_path / "rendered.yaml"
+    file.write_text(text)
+    assert cli.ok("check", str(file)).out == ""
+    done = cli("check", "--strict", str(file))
+    assert (done.code, "the input has no manifest" in done.out) == (6, True)

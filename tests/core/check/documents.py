@@ -34,8 +34,8 @@ def service(name):
     return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"selector": {"app": name}}}
 
 
-def report_of(documents):
-    return examine([Part(body, "f", line) for line, body in enumerate(documents, 1)])
+def report_of(documents, **options):
+    return examine([Part(body, "f", line) for line, body in enumerate(documents, 1)], **options)
 
 
 def namespace(name, annotations):

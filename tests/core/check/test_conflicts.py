@@ -46,7 +46,7 @@ def test_replace_does_not_suit_workloads_that_replace_their_pods(kind, on_confli
         ("Skip", [job("a", LOCK | ARRIVE | {"arrive-on": "completion"})], 1),
         ("Skip", [job("a", LOCK | {"done-waitgroup": "g"})], 1),
         ("Skip", [job("a", ARRIVE, "koncli exec --mutex m -- work")], 1),
-        ("Skip", [job("a", LOCK | ARRIVE), job("b", LOCK | ARRIVE)], 2),
+        ("Skip", [job("a", LOCK | ARRIVE), job("b", LOCK | ARRIVE)], 1),
         ("Skip", [job("a", LOCK | ARRIVE), job("spare", ARRIVE)], 0),
         ("Skip", [job("a", LOCK), job("b", ARRIVE)], 0),
         ("Skip", [job("a", ARRIVE | {"arrive-on": "start"}, "koncli exec --mutex m -- work")], 0),

@@ -63,7 +63,8 @@ BARRIER, ARRIVES = konductor("Barrier", "done", expected=1), job("load", arrive_
 )
 def test_a_need_of_what_comes_later_is_one_warning_at_the_waiter(documents, text):
     report = report_of(documents)
-    (warning,) = report.warnings
+    # A late hook that is kept is a second mistake, with a warning of its own.
+    (warning,) = [warning for warning in report.warnings if "last release's Job" not in warning]
     assert (report.findings, warning.startswith("f:1: warning: "), text in warning) == ((), True, True), warning
 
 

@@ -152,8 +152,16 @@ def test_what_only_a_cluster_knows_is_a_warning(condition):
 @pytest.mark.parametrize(
     "spec, own, text",
     [
-        ({}, {"helm.sh/hook-delete-policy": "hook-failed,hook-succeeded"}, "hook-succeeded deletes"),
-        ({}, {"argocd.argoproj.io/hook-delete-policy": "HookSucceeded"}, "HookSucceeded deletes"),
+        (
+            {},
+            {"argocd.argoproj.io/hook": "Sync", "helm.sh/hook-delete-policy": "hook-failed,hook-succeeded"},
+            "hook-succeeded deletes",
+        ),
+        (
+            {},
+            {"argocd.argoproj.io/hook": "Sync", "argocd.argoproj.io/hook-delete-policy": "HookSucceeded"},
+            "HookSucceeded deletes",
+        ),
         ({"ttlSecondsAfterFinished": 0}, {}, "ttlSecondsAfterFinished: 0 deletes"),
     ],
 )
@@ -171,7 +179,7 @@ def test_a_job_that_goes_too_early_is_a_warning(spec, own, text):
         (server("web", 0, wait_for="job/migrate", run="1"), {}, "the same konductor.io/run"),
         (WEB | {"kind": "StatefulSet"}, {}, "the same konductor.io/run"),
         (cron_job("web", wait_for="job/migrate", run="1"), {"run": "1"}, "for ever: leave out"),
-        (job("web", {"suspend": True}, wait_for="job/migrate"), {}, "for ever: leave out"),
+        (job("web", {"suspend": True}, wait_for="job/migrate"), {}, "the same konductor.io/run"),
     ],
 )
 def test_a_ttl_that_can_strand_a_waiter_is_a_warning_with_its_remedy(waiter, run, remedy):
