@@ -1,6 +1,9 @@
 # Made by `make generate` from docs/tasks/use-a-third-party-chart.md.
+image:
+  tag: &version v1
+migration:
+  podAnnotations:
+    konductor.io/run: *version
 podAnnotations:
-  konductor.io/wait-for: >-
-    job[app.kubernetes.io/instance=shop,
-    app.kubernetes.io/component=migrate,
-    app.kubernetes.io/version=$(label:app.kubernetes.io/version)]
+  konductor.io/run: *version
+  konductor.io/wait-for: job[app.kubernetes.io/instance=shop,app.kubernetes.io/component=migrate]

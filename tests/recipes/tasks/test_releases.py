@@ -98,6 +98,8 @@ def test_each_version_serves_only_on_its_schema_through_failures_and_a_rollback(
         deployment = shop.migrates(version, serving=serving)
         if serving:
             shop.survives_an_eviction("1")
+        if tool == "helm":
+            assert shop.deploy("version=9").wait() == 1, "the next release would delete the running migration"
         shop.lets_finish(version)
         shop.serves_on(version, version)
         assert deployment.wait() == 0
@@ -113,7 +115,8 @@ def test_each_version_serves_only_on_its_schema_through_failures_and_a_rollback(
 
     broken = shop.migrates("4", serving={"3"})
     shop.lets_finish("4")
-    assert "misspelt" in namespace("logs", shop.has_failed("4", broken))
+    failed_job = shop.has_failed("4", broken)
+    assert "misspelt" in namespace("logs", failed_job)
     shop.survives_an_eviction("3")
     fix = shop.migrates("5", serving={"3"})
     shop.lets_finish("5")
@@ -128,3 +131,6 @@ def test_each_version_serves_only_on_its_schema_through_failures_and_a_rollback(
         assert shop.run("helm rollback shop 2").wait() == 0
         shop.serves_on("2", "5")
         soon(lambda: "Can't locate revision" in namespace("logs", "-l", "app=migrate", check=False), "Alembic fails")
+        assert shop.run("helm uninstall shop").wait() == 0
+        namespace("delete", failed_job)  # as the page says, Helm has forgotten the Job of the interrupted upgrade
+        soon(lambda: not namespace.get("jobs")["items"], "no Job is left for a reinstalled app")

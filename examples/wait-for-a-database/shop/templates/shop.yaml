@@ -49,7 +49,10 @@ spec: {}
 {{- $job := printf "migrate-%s" (include "migration" . | sha256sum | trunc 10) }}
 apiVersion: batch/v1
 kind: Job # no hook: with --wait, a post hook and web would wait for each other
-metadata: {name: {{ $job }}}
+metadata:
+  name: {{ $job }}
+  annotations:
+    argocd.argoproj.io/sync-options: PruneLast=true # the next sync lets this migration finish
 spec: {{- include "migration" . }}
 ---
 apiVersion: apps/v1
