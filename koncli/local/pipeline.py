@@ -7,17 +7,15 @@ import contextlib
 import dataclasses
 import time
 import uuid
-from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from koncli.local.pods.pod import FAILED, SUCCEEDED, Pod, PodEvents
 from koncli.local.pods.values import Identity
+from koncli.local.workloads.endings import Ending, is_final
 from koncli.local.workloads.jobs import Job
 from koncli.local.workloads.replicas import SHORTEST_READY_MS, Replicas
-from konductor_core.gates.evaluate import reference_of
-from konductor_core.models.wait_conditions import FINISHED
-from konductor_core.values.selectors import is_selector, selects
+from koncli.local.workloads.snapshots import work_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
@@ -71,27 +69,53 @@ class LocalCluster:
             for spec in documents.replicas
         ]
         self.bare = [self._make_pod(name, spec) for name, spec in documents.pods]
-        self._ends: defaultdict[PodOwner, asyncio.Event] = defaultdict(asyncio.Event)
-        self._failed = asyncio.Event()
+        self._ends: dict[PodOwner | Pod, Failure | None] = {}
+        """The workloads that have ended and were reported, each with its failure."""
+        self._hopeless = asyncio.Event()
         self._changed = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
     async def run(self) -> None:
-        """Run until all that can end has ended and all Deployments are available together, or something failed."""
+        """Run until all that can end has ended and all Deployments are available together, or that is hopeless."""
         jobs = [asyncio.create_task(self._run_owner(job)) for job in self.jobs]
         pods = {pod: asyncio.create_task(self._run_pod(pod)) for pod in self.bare}
         replicas = [asyncio.create_task(self._run_owner(each)) for each in self.replicas]
         self._tasks = [*jobs, *pods.values(), *replicas]
         ending = [*jobs, *(task for pod, task in pods.items() if pod.spec.restart_policy != "Always")]
         complete = asyncio.create_task(self._complete(ending))
-        failed = asyncio.create_task(self._failed.wait())
+        hopeless = asyncio.create_task(self._hopeless.wait())
+        pending = {complete, hopeless, *replicas}
         try:
-            done, _ = await asyncio.wait({complete, failed, *replicas}, return_when=asyncio.FIRST_COMPLETED)
-            for task in done:
-                task.result()
+            while complete in pending and hopeless in pending:
+                done, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+                for task in done:
+                    task.result()
         finally:
             complete.cancel()
-            failed.cancel()
+            hopeless.cancel()
+            self._hopeless.set()  # the workloads that are stopped from now on decide nothing
+
+    def end_if_hopeless(self) -> None:
+        """End a run that cannot complete and has nothing left to wait for, and say which workloads cannot start."""
+        waits_in_vain = any(is_final(unmet) for pod in self.pods for unmet in pod.unmet)
+        if self._hopeless.is_set() or not (self.failure or waits_in_vain):
+            return
+        works = []
+        workloads: tuple[Job | Replicas | Pod, ...] = (*self.jobs, *self.replicas, *self.bare)
+        for workload in workloads:
+            work = work_of(workload, self.services)
+            if workload in self._ends:
+                work = work._replace(is_done=True, has_failed=self._ends[workload] is not None)
+            works.append(work)
+        ending = Ending(works)
+        if not ending.is_over:
+            return
+        # The first in a chain of waits is the cause of the others.
+        for ref, unmet in sorted(ending.stuck.items(), key=lambda stuck: not is_final(stuck[1])):
+            name = self.namespaces.label(ref)
+            self._events.say(f"{name} can no longer start: it waits for {unmet.describe(ref.namespace)}")
+            self.failure = self.failure or Failure(name, f"it waits in vain for {unmet.check.ref.id}", None)
+        self._hopeless.set()
 
     async def _complete(self, ending: list[asyncio.Task[None]]) -> None:
         pending = set(ending)
@@ -148,22 +172,22 @@ class LocalCluster:
         await owner.run()
         await self._report(owner.pods)
         self._events.changed()
-        self._ends[owner].set()
+        failure = None
         if owner.phase == FAILED:
-            self.failure = self.failure or Failure(owner.reference, owner.reason, owner.failed_pod())
-            for job in self.jobs:
-                if isinstance(owner, Job) and _waits_for_end(job.spec, owner.spec):
-                    await self._ends[job].wait()  # it is meant to run after a failure too
-            self._failed.set()
+            failure = Failure(owner.reference, owner.reason, owner.failed_pod())
+        self._note_end(owner, failure)
 
     async def _run_pod(self, pod: Pod) -> None:
         await self._run(pod)
+        failure = None
         if pod.phase != SUCCEEDED and not pod.deleted:
-            self._fail(Failure(_reference(pod), pod.reason or "failed", pod))
+            failure = Failure(_reference(pod), pod.reason or "failed", pod)
+        self._note_end(pod, failure)
 
-    def _fail(self, failure: Failure) -> None:
+    def _note_end(self, workload: PodOwner | Pod, failure: Failure | None) -> None:
+        self._ends[workload] = failure
         self.failure = self.failure or failure
-        self._failed.set()
+        self.end_if_hopeless()
 
     def _make_job_pod(self, name: str, job: JobSpec, index: int | None) -> Pod:
         spec = job.pod if index is None or job.pod_at is None else job.pod_at(index)
@@ -191,16 +215,6 @@ class LocalCluster:
         pod = Pod(identity, spec, host, self._events)
         self.pods.append(pod)
         return pod
-
-
-def _waits_for_end(waiter: JobSpec, job: JobSpec) -> bool:
-    """Tell if a Job has `wait-for` on any end of another."""
-    for condition in waiter.pod.coordination.conditions:
-        target = reference_of(condition, waiter.pod.namespace)
-        is_named = selects(target.name, job.labels) if is_selector(target.name) else target.name == job.name
-        if is_named and (target.kind, target.namespace, condition.wanted) == ("Job", job.pod.namespace, FINISHED):
-            return True
-    return False
 
 
 def _reference(pod: Pod) -> str:

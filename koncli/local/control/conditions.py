@@ -58,6 +58,7 @@ class PodConditions:
         for namespace, pods in notes.items():
             await self._k.driver.run(gated_pods.publish(namespace, pods))
         self._noted = {namespace for namespace, pods in notes.items() if pods}
+        self._cluster.end_if_hopeless()
 
     async def _unmet(self, pod: Pod, facts: RunFacts) -> list[Unmet]:
         namespace, wanted = pod.identity.namespace, pod.spec.coordination

@@ -149,3 +149,31 @@ async def test_a_selector_leaves_out_the_pods_own_job(any_server, tmp_path, monk
         monkeypatch.setattr(type(run.job), "pods", [run.cluster.bare.pop()])
         assert await run.waiting() == ["migrate"]
     assert "matches no Job" in run.said[0]
+
+
+def test_a_run_ends_and_says_why_if_its_clean_up_waits_for_a_chain_behind_the_failure(local):
+    done = local.run(
+        job("fetch", "false", job={"backoffLimit": 0}),
+        annotated(job("load", "echo loaded"), wait_for="job/fetch"),
+        annotated(job("tidy", "echo tidied"), wait_for="job/fetch=Finished, job/load=Finished"),
+        annotated(job("alert", "echo alerted"), wait_for="job/fetch=Failed"),
+    )
+    assert (done.code, done.said(), "FAILED job/fetch" in done.out) == (1, ["alerted"], True), done
+    assert "job/tidy can no longer start: it waits for job/load" in done.out
+
+
+def test_a_run_ends_if_a_job_waits_for_a_failure_that_has_not_come(local):
+    done = local.run(job("fetch", "true"), annotated(job("alert", "echo alerted"), wait_for="job/fetch=Failed"))
+    assert (done.code, done.said(), "job/fetch: Complete" in done.out) == (1, [], True), done
+
+
+def test_a_clean_up_still_gets_its_approval_after_two_failures(local):
+    once = {"backoffLimit": 0}
+    done = local.run(
+        konductor("Gate", "approval"),
+        job("fetch", "false", job=once),
+        annotated(job("alert", "false", job=once), wait_for="job/fetch=Failed"),
+        annotated(job("person", "koncli gate open approval >/dev/null 2>&1"), wait_for="job/alert=Failed"),
+        annotated(job("tidy", "echo tidied"), wait_for="job/fetch=Finished, gate/approval"),
+    )
+    assert (done.code, done.said(), "FAILED job/fetch" in done.out) == (1, ["tidied"], True), done

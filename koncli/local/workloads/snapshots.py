@@ -1,0 +1,54 @@
+"""Describes the workloads of a run for the rule in `endings`."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from koncli.local.pods.pod import Pod
+from koncli.local.workloads.endings import Work
+from koncli.local.workloads.jobs import Job
+from konductor_core.errors import InvalidInput
+from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import KubeObject
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from koncli.local.pods.podspec import PodSpec
+    from koncli.local.workloads.replicas import Replicas
+    from konductor_core.values.shapes import Json
+
+    Services = Mapping[tuple[str, str], Json]
+
+
+def work_of(workload: Job | Replicas | Pod, services: Services) -> Work:
+    """Return the present state of a workload, as if it had not ended. `services` are by namespace and name."""
+    if isinstance(workload, Pod):
+        work = _of_pods("Pod", workload.name, workload.spec, [workload], services)
+        return work._replace(is_done=work.is_endless and not workload.gated)
+    if isinstance(workload, Job):
+        work = _of_pods("Job", workload.name, workload.spec.pod, workload.pods, services)
+        has_deadline = workload.spec.deadline_ms is not None
+        return work._replace(labels=workload.spec.labels, has_time_limit=work.has_time_limit or has_deadline)
+    work = _of_pods(workload.spec.kind, workload.name, workload.spec.pod, workload.pods, services)
+    return work._replace(is_done=workload.available.is_set())
+
+
+def _of_pods(kind: str, name: str, template: PodSpec, pods: Sequence[Pod], services: Services) -> Work:
+    selecting = []
+    for (namespace, service), body in services.items():
+        with suppress(InvalidInput):  # a malformed Service selects nothing, and the waits for it say so
+            if namespace == template.namespace and KubeObject(body).selects(template.labels):
+                selecting.append(ObjectRef("Service", namespace, service))
+    return Work(
+        ObjectRef(kind, template.namespace, name),
+        # The pods of an Indexed Job can differ in their conditions.
+        conditions=set(template.coordination.conditions).union(*(pod.gate.conditions for pod in pods)),
+        unmet=[pod.unmet for pod in pods if pod.ended is None],
+        labels={},
+        run=template.coordination.run,
+        services=selecting,
+        is_endless=template.restart_policy == "Always",
+        has_time_limit=template.coordination.conditions_timeout_ms is not None,
+    )
