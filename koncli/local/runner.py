@@ -203,7 +203,7 @@ class Runner:
         holds = HoldLoop(k, cluster, self.say, may_stop=may_stop or self.options.settings is not None)
         background = [asyncio.create_task(each) for each in (self._tick(), gates.run(), guests.run(), holds.run())]
         try:
-            outcome = await self._until_over(cluster, self._standstill)
+            outcome = await self._until_over(cluster, self._standstill, background)
             left = cluster.unfinished() + ([] if self.options.settings else ["the embedded server"])
             if self.options.stay and self._outcome is None and left:
                 outcome = await self._stay(outcome, left)
@@ -226,18 +226,23 @@ class Runner:
         self.view.timeline(cluster.pods, self._origin)
         return outcome
 
-    async def _until_over(self, cluster: LocalCluster, standstill: Standstill) -> Outcome:
+    async def _until_over(
+        self, cluster: LocalCluster, standstill: Standstill, background: list[asyncio.Task[None]]
+    ) -> Outcome:
         running = asyncio.create_task(cluster.run())
         over = asyncio.create_task(self._over.wait())
         timeout = None if self.options.timeout_ms is None else self.options.timeout_ms / 1000
         watching = asyncio.create_task(standstill.run())
-        await asyncio.wait({running, over}, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        done, _ = await asyncio.wait(
+            {running, over, watching, *background}, timeout=timeout, return_when=asyncio.FIRST_COMPLETED
+        )
         over.cancel()
         watching.cancel()
-        if running.done():
-            running.result()
-            return completed(cluster, self.took) if cluster.failure is None else failed(cluster.failure)
         running.cancel()
+        for task in done:
+            task.result()  # a loop ends only with an error, and without that loop the pods would wait for ever
+        if running in done:
+            return completed(cluster, self.took) if cluster.failure is None else failed(cluster.failure)
         if over.done() and not over.cancelled():
             return self._outcome or UNREAD
         await standstill.explain("when the time was over")

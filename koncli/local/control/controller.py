@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.local.control.arrivals import LocalArrivals
 from koncli.local.control.bodies import pod_body
-from konductor_core.errors import KonductorError
+from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import origins
 from konductor_core.pods.annotations import LEASE_LOST
@@ -78,7 +78,7 @@ class LocalController:
         """Store the pod's origin, times and result for explanations and histories."""
         seen = pods.Pod.of(pod_body(pod))
         seen = replace(seen, origin=seen.origin._replace(waited=tuple(pod.waited), is_local=True))
-        with suppress(KonductorError):  # explanations then guess its Job
+        with suppress(Unavailable):  # explanations then guess its Job
             for namespace, name in seen.names.items():
                 await self._k.driver.run(origins.publish(namespace, {name: seen.origin_in(namespace)}))
 

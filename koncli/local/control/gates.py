@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.local.control.facts import RunFacts
 from koncli.local.control.objects import KEYS, RETRY_S
-from konductor_core.errors import KonductorError, NotFound
+from konductor_core.errors import NotFound, Unavailable
 from konductor_core.flows.opening import gates
 from konductor_core.gates.evaluate import is_news, judge, references
 from konductor_core.models import GateStatus
@@ -57,7 +57,7 @@ class GateLoop:
                         if (gate := ObjectRef(kind, namespace, name)) not in self._existing:
                             await self._evaluate(gate, facts)
                 await self._conditions.judge(facts)
-            except KonductorError:  # Redis is unavailable
+            except Unavailable:
                 facts.due_ms = round(RETRY_S * 1000)
             waiting = asyncio.create_task(self._wake.wait())
             await asyncio.wait({waiting}, timeout=facts.due_ms / 1000)

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 from typing import TYPE_CHECKING
 
-from konductor_core.errors import KonductorError
+from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance.guests import note_guests
 from konductor_core.values.durations import HEARTBEAT, SECOND
 from konductor_core.values.guests import listed
@@ -34,5 +34,5 @@ class GuestLists:
         """Write the lists again before they expire, until cancelled."""
         while True:
             await asyncio.sleep(HEARTBEAT / SECOND)
-            with contextlib.suppress(KonductorError):  # Redis is unavailable, and the run says so
+            with contextlib.suppress(Unavailable):  # the run says so
                 await self.note()

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from koncli.local.control.bodies import job_body, pod_body
-from konductor_core.errors import KonductorError
+from konductor_core.errors import InvalidInput, NotFound, Unavailable
 from konductor_core.flows import holds
 from konductor_core.flows.reading.snapshots import READERS
 from konductor_core.storage.keys import ObjectKeys
@@ -46,9 +46,9 @@ class HoldLoop:
         """Look until cancelled."""
         while True:
             await asyncio.sleep(_INTERVAL_S)
-            with suppress(KonductorError):  # the pods report that Redis is away
+            with suppress(Unavailable):  # the pods report that Redis is away
                 await self.tend()
-            with suppress(KonductorError):
+            with suppress(Unavailable):
                 await self._judge_holders()
 
     async def tend(self, *, is_over: bool = False) -> None:
@@ -91,7 +91,7 @@ class HoldLoop:
             for ref in set(seen.acquires) - statuses.keys():
                 if seen.containers.stuck or self._may_stop:
                     keys = ObjectKeys(ref.namespace, Kind(ref.kind), ref.name, ref.key)
-                    with suppress(KonductorError):  # the object or its key does not exist yet
+                    with suppress(NotFound, InvalidInput):  # the pod reports a missing object or a wrong key
                         statuses[ref] = await self._k.driver.run(READERS[keys.kind](keys))
             held = decisions.held_by(seen, statuses.values())
             for status in held:

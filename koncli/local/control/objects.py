@@ -7,7 +7,7 @@ import threading
 from typing import TYPE_CHECKING, Any, Final
 
 from koncli.follow import Follower
-from konductor_core.errors import Denied, KonductorError, NotFound
+from konductor_core.errors import Denied, NotFound, Unavailable
 from konductor_core.flows.maintenance.upkeep import reclaim
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
@@ -126,7 +126,7 @@ class RunObjects:
         """Read one object; return the milliseconds until it changes by itself, -1 if it does not."""
         try:
             status: Status = self._handle(ref).status()
-        except KonductorError:  # deleted, or Redis is unavailable: keep the last known status
+        except (NotFound, Unavailable):  # keep the last known status
             return -1
         self.statuses[ref] = status
         self._on_change(status)
@@ -138,7 +138,7 @@ class RunObjects:
 
 def _run(follower: Follower, on_nudge: Callable[[], None]) -> None:
     while not follower.stopped.is_set():
-        with contextlib.suppress(KonductorError):  # Redis is unavailable
+        with contextlib.suppress(Unavailable):
             for changed in follower.rounds():
                 if changed:
                     on_nudge()

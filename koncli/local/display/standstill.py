@@ -6,7 +6,7 @@ import asyncio
 import time
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.errors import KonductorError
+from konductor_core.errors import Unavailable
 from konductor_core.values.guests import holder_in
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class Standstill:
         """Print what the pods wait for, unless one of them still works."""
         try:
             found = [await k.stuck() for k in self._clients]
-        except KonductorError:  # Redis is unavailable, and the run says so
+        except Unavailable:  # the run says so
             return
         ending = [pod for pod in self._pods() if pod.ended is None and pod.spec.restart_policy != "Always"]
         lines = [

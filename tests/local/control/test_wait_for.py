@@ -1,5 +1,7 @@
 """`wait-for` in a local run."""
 
+import shlex
+import sys
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -13,8 +15,11 @@ from koncli.local.display.page import RunSource
 from koncli.local.pipeline import LocalCluster
 from koncli.ui.uses import Use
 from konductor_core import AsyncKonductor
+from konductor_core.errors import Unreadable
 from konductor_core.flows.reading import gated_pods
 from konductor_core.settings.config import Settings
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.identity import Kind
 from tests.local.control.annotated import annotated
 from tests.local.manifests.reading import read
 from tests.local.running import bare_pod, deployment, job, konductor
@@ -177,3 +182,13 @@ def test_a_clean_up_still_gets_its_approval_after_two_failures(local):
         annotated(job("tidy", "echo tidied"), wait_for="job/fetch=Finished, gate/approval"),
     )
     assert (done.code, done.said(), "FAILED job/fetch" in done.out) == (1, ["tidied"], True), done
+
+
+def test_an_error_that_is_no_outage_ends_the_run_instead_of_being_retried(local):
+    key = ObjectKeys("default", Kind.GATE, "g").meta
+    script = f"import os, redis; redis.from_url(os.environ['KONDUCTOR_REDIS_URL']).set({key!r}, 'text')"
+    done = local.run(
+        job("other", shlex.join([sys.executable, "-c", script])),
+        annotated(job("load", "echo loaded"), wait_for="gate/g"),
+    )
+    assert (done.code, done.said(), "error: " in done.err) == (Unreadable.exit_code, [], True), done
