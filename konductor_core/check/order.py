@@ -123,8 +123,10 @@ def _reason(tool: Tool, operation: str, waiter: Workload, late: ObjectRef, other
     if own.rank[0] == other.rank[0]:
         return f"which {tool.name} creates {after}: give {name} a lower {tool.level} than {first}"
     if not own.hook:
-        by = f"{tool.name} with --wait" if tool is HELM else tool.name
-        return f"which is a {other.hook} hook, so {by} may create it {after}: take its hook annotation off"
+        by, remedy = tool.name, "take its hook annotation off"
+        if tool is HELM:
+            by, remedy = f"{by} with --wait", f"leave out --wait, or {remedy}"
+        return f"which is a {other.hook} hook, so {by} may create it {after}: {remedy}"
     remedy = f"take the hook annotation off {first}"
     if late.kind in {*Kind, "Job"}:  # a server that is a hook would no longer be upgraded or deleted
         remedy += f", or make {name} a {own.hook} hook with a lower {tool.level}"

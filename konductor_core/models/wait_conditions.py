@@ -164,7 +164,7 @@ def _parse_selector(words: str, kind: str, labels: str, bracket: str, rest: str)
     if ending is None:
         raise InvalidInput(
             f"{what} cannot have {quoted(rest)} after its selector: write nothing, ={FINISHED}, the least number of "
-            f"Jobs as in :3, or both as in ={FINISHED}:3"
+            f"Jobs as in :3, or both as in ={FINISHED}:3; other states need a name, as in job/NAME=Failed"
         )
     try:
         name = selector_name(labels)
