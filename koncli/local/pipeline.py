@@ -16,6 +16,7 @@ from koncli.local.workloads.endings import Ending, is_final
 from koncli.local.workloads.jobs import Job
 from koncli.local.workloads.replicas import SHORTEST_READY_MS, Replicas
 from koncli.local.workloads.snapshots import work_of
+from konductor_core.explain.live.sentences import not_met
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
@@ -113,7 +114,8 @@ class LocalCluster:
         # The first in a chain of waits is the cause of the others.
         for ref, unmet in sorted(ending.stuck.items(), key=lambda stuck: not is_final(stuck[1])):
             name = self.namespaces.label(ref)
-            self._events.say(f"{name} can no longer start: it waits for {unmet.describe(ref.namespace)}")
+            target = unmet.check.ref.relative_to(ref.namespace)
+            self._events.say(f"{name} can no longer start: it waits for {target}, which {not_met(unmet)}")
             self.failure = self.failure or Failure(name, f"it waits in vain for {unmet.check.ref.id}", None)
         self._hopeless.set()
 

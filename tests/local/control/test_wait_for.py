@@ -169,7 +169,7 @@ def test_a_run_ends_and_says_why_if_its_clean_up_waits_for_a_chain_behind_the_fa
 
 def test_a_run_ends_if_a_job_waits_for_a_failure_that_has_not_come(local):
     done = local.run(job("fetch", "true"), annotated(job("alert", "echo alerted"), wait_for="job/fetch=Failed"))
-    assert (done.code, done.said(), "job/fetch: Complete" in done.out) == (1, [], True), done
+    assert (done.code, done.said(), "which is not Failed (Complete" in done.out) == (1, [], True), done
 
 
 def test_a_clean_up_still_gets_its_approval_after_two_failures(local):
