@@ -67,6 +67,8 @@
 --@include permit_acquire
 --@include permit_cancel
 --@include permit_heartbeat
+--@include permit_listen
+--@include permit_stay
 
 --@include lib/lost_leases
 --@include permit_define

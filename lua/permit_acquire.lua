@@ -150,6 +150,7 @@ end
 --   followed       The text '1' once `follow` has put another request of the holder behind this request, or else false.
 --   format         The version of the stored format, as text. False if the client is too old to know slots.
 --   winner         The holder to which the request has lost at a mutex, or false. lib/conflicts stores it.
+--   listener       The ID of the listener that takes the waiter's messages, or false. permit_listen stores it.
 --
 -- The fields of `item`. The items of a stored request have only the first two.
 --   id             The id of the object, as in 'semaphore/x'.

@@ -1,5 +1,5 @@
-#!lua name=konductor_8fe47f2aeb
-local LIBRARY = 'konductor_8fe47f2aeb'
+#!lua name=konductor_a168fc052c
+local LIBRARY = 'konductor_a168fc052c'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -21,6 +21,7 @@ local TEXT -- how many more characters the call may read of lists
 local CALLER, CALLER_TOKENS -- the request that the call is for, if it waits, and the tokens it got
 local CALLER_AT -- the object for which that request stays in the queue
 local WOKEN -- the requests that the call has sent a message, once there is one
+local LISTENING -- whether each listener that the call has asked for is subscribed, once there is one
 local INVITED -- the guests of the namespace, once the call has read them
 local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for last, and the answer
 local PAGE = 25
@@ -42,7 +43,7 @@ local function begin_call(keys, args)
   STEPS = 10000
   TEXT = LONGEST_TEXT
   CALLER, CALLER_TOKENS, CALLER_AT = false, false, false
-  WOKEN, INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil, nil
+  WOKEN, LISTENING, INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil, nil, nil
 end
 local function may_go_on()
   STEPS = STEPS - 1
@@ -3032,6 +3033,7 @@ local entry_of, object_named = lib[90], lib[99]
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local LONGEST_ITEMS = 50000 -- characters
 local CHARACTERS_PER_STEP = 500
+local ID_LENGTH = 32
 local PROMOTED_AT_ONCE = 1000
 local function order_of(request)
   local band = request.aged <= NOW and 0 or 1001 - request.priority
@@ -3040,7 +3042,7 @@ end
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
     'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format',
-    'competitor', 'hold', 'winner')
+    'competitor', 'hold', 'winner', 'listener')
   if not r[1] then
     return nil
   end
@@ -3049,6 +3051,7 @@ local function read_request(id)
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
     look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
     work = r[18] or '', format = r[19], competitor = r[20], is_hold = r[21] and true, winner = r[22],
+    listener = r[23],
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -3105,11 +3108,25 @@ local function confirm(object, holder, request)
     call('UNLINK', request_key(request), wake_key(request))
   end
 end
+local function is_listening(listener)
+  LISTENING = LISTENING or {}
+  if LISTENING[listener] == nil then
+    LISTENING[listener] = try('PUBLISH', PREFIX .. 'listener:' .. string.sub(listener, 1, ID_LENGTH), '') ~= 0
+  end
+  return LISTENING[listener]
+end
+local function may_read_late(id)
+  local slow, listener = unpack(call('HMGET', request_key(id), 'slow', 'listener'))
+  if listener then
+    return is_listening(listener)
+  end
+  return slow
+end
 local function gone_from(id, told)
   local left = call('PTTL', wake_key(id))
   if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
     return nil
-  elseif call('HGET', request_key(id), 'slow') then
+  elseif may_read_late(id) then
     return math.huge
   end
   local called = NOW + call('PTTL', request_key(id)) - WAITER_TTL
@@ -3126,6 +3143,7 @@ local function is_dead(object, id)
 end
 local function invite_back(id)
   wake(id, 'look')
+  call('HDEL', request_key(id), 'listener')
   try('HSET', request_key(id), 'slow', '1')
 end
 local function mentions(request, object)
@@ -3193,15 +3211,16 @@ lib[123] = is_too_old
 lib[124] = leave_queue
 lib[125] = order_of
 lib[126] = promote
-lib[127] = read_request
-lib[128] = request_of
-lib[129] = waiter_row
-lib[130] = wake_followers
+lib[127] = is_listening
+lib[128] = read_request
+lib[129] = request_of
+lib[130] = waiter_row
+lib[131] = wake_followers
 end
 do
 local namespace_of = lib[18]
 local head_of, terms_of = lib[93], lib[102]
-local request_of = lib[128]
+local request_of = lib[129]
 local shares = lib[67]
 local BACKFILL_SCAN = 128
 local function is_blocked(object, namespace, passed)
@@ -3285,15 +3304,16 @@ local function has_contender(object, holder)
   local passed = {}
   return next_contender(object, 0, passed) or passed[namespace_of(holder)] or STEPS < 0
 end
-lib[131] = BACKFILL_SCAN
-lib[132] = has_contender
-lib[133] = next_contender
+lib[132] = BACKFILL_SCAN
+lib[133] = has_contender
+lib[134] = next_contender
 end
 do
 local record, set, wake = lib[36], lib[38], lib[39]
 local lease_key, request_key, wake_key = lib[15], lib[20], lib[26]
 local drop_lease, entry_of, head_of, object_named, terms_of = lib[88], lib[90], lib[93], lib[99], lib[102]
-local forget_waiter, gone_from, invite_back, read_request = lib[120], lib[121], lib[122], lib[127]
+local forget_waiter, gone_from, invite_back, is_listening, read_request = lib[120], lib[121], lib[122],
+  lib[127], lib[128]
 local CHECK_AFTER = 10 -- ms from a grant until scripts check that its message was taken
 local GUARD_INTERVAL = 100 -- ms after which a guard looks, in case that no script runs until then
 local CHECKED_AT_ONCE = 500
@@ -3339,13 +3359,16 @@ local function check_grants(object)
 end
 local function note_offer(object, request)
   local terms = terms_of(object)
+  if request.look == terms.guarded then
+    terms.guarded = 0
+  end
+  if terms.offered == 0 and request.listener and is_listening(request.listener) then
+    return
+  end
   object.offers = object.offers + 1
   if terms.offered == 0 then
     terms.offered = NOW
     set(object, 'offered', text(NOW))
-  end
-  if request.look == terms.guarded then
-    terms.guarded = 0
   end
 end
 local function test_next(object)
@@ -3389,14 +3412,14 @@ local function stand_guard(object, ms)
   try('HSET', object.meta, 'guarded', text(NOW + soon))
   return soon
 end
-lib[134] = call_guard
-lib[135] = check_grants
-lib[136] = note_offer
-lib[137] = stand_guard
-lib[138] = test_next
+lib[135] = call_guard
+lib[136] = check_grants
+lib[137] = note_offer
+lib[138] = stand_guard
+lib[139] = test_next
 end
 do
-local next_contender = lib[133]
+local next_contender = lib[134]
 local record, set, wake = lib[36], lib[38], lib[39]
 local guest_of, lease_key, namespace_of, request_key = lib[8], lib[15], lib[18], lib[20]
 local newest = lib[117]
@@ -3560,13 +3583,13 @@ local function settle(request, at)
   local places = places_for(request, at)
   return #places == 0, #places > 0 and STEPS >= 0 and move(request, places, places[#places].object)
 end
-lib[139] = enter_queue
-lib[140] = is_placed
-lib[141] = mark_waiter
-lib[142] = places_for
-lib[143] = settle
-lib[144] = stands_in
-lib[145] = sticking_point
+lib[140] = enter_queue
+lib[141] = is_placed
+lib[142] = mark_waiter
+lib[143] = places_for
+lib[144] = settle
+lib[145] = stands_in
+lib[146] = sticking_point
 end
 do
 local pod_fields = lib[65]
@@ -3575,9 +3598,9 @@ local key_lists = lib[45]
 local MEMBER, MEMBERS_LIMIT = lib[68], lib[69]
 local is_parked, lease_key, request_key, sequence_key, wake_key = lib[14], lib[15], lib[20], lib[21], lib[26]
 local entry_of, object_named, terms_of = lib[90], lib[99], lib[102]
-local enter_queue, is_placed, places_for, stands_in = lib[139], lib[140], lib[142], lib[144]
+local enter_queue, is_placed, places_for, stands_in = lib[140], lib[141], lib[143], lib[145]
 local records = lib[2]
-local followers_of, leave_queue, read_request, wake_followers = lib[119], lib[124], lib[127], lib[130]
+local followers_of, leave_queue, read_request, wake_followers = lib[119], lib[124], lib[128], lib[131]
 local function leave_queues(request)
   for _, item in ipairs(request.items) do
     local object = object_named(item.id)
@@ -3763,17 +3786,17 @@ local function join_queues(request, stored)
     key_lists.want(item.object, request.id)
   end
 end
-lib[146] = await_creation
-lib[147] = challenge
-lib[148] = drop_outdated
-lib[149] = follow
-lib[150] = join_queues
-lib[151] = keep_request
-lib[152] = leader_of
-lib[153] = leave_queues
-lib[154] = conflict_fields
-lib[155] = pass_place
-lib[156] = use_reservation
+lib[147] = await_creation
+lib[148] = challenge
+lib[149] = drop_outdated
+lib[150] = follow
+lib[151] = join_queues
+lib[152] = keep_request
+lib[153] = leader_of
+lib[154] = leave_queues
+lib[155] = conflict_fields
+lib[156] = pass_place
+lib[157] = use_reservation
 end
 do
 local FIELDS, records = lib[1], lib[2]
@@ -3820,14 +3843,14 @@ function competitors.tabulate(object, limit)
   end
   return records.tabulate(rows, FIELDS.competitor)
 end
-lib[157] = competitors
+lib[158] = competitors
 end
 do
-local competitors = lib[157]
-local leader_of = lib[152]
+local competitors = lib[158]
+local leader_of = lib[153]
 local legacy = lib[3]
 local newest = lib[117]
-local read_request = lib[127]
+local read_request = lib[128]
 local memory_key, recall = lib[41], lib[43]
 local POD_MEMORY = 86400000
 local UNFINISHED_RUN = {Failed = true, MaxHoldExceeded = true} -- outcomes after which a retry is as old as its hold
@@ -3912,19 +3935,19 @@ function ages.note_member(request)
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})
   end
 end
-lib[158] = ages
+lib[159] = ages
 end
 do
-local ages = lib[158]
-local competitors = lib[157]
-local conflict_fields, leave_queues = lib[154], lib[153]
+local ages = lib[159]
+local competitors = lib[158]
+local conflict_fields, leave_queues = lib[155], lib[154]
 local holds = lib[115]
 local record, wake = lib[36], lib[39]
 local legacy = lib[3]
 local membership = lib[112]
 local request_key = lib[20]
 local newest = lib[117]
-local read_request, wake_followers = lib[127], lib[130]
+local read_request, wake_followers = lib[128], lib[131]
 local memory_key, recall = lib[41], lib[43]
 local WEEK = 604800000
 local conflicts = {}
@@ -4069,13 +4092,13 @@ function conflicts.enter(request)
     call('PEXPIRE', entrants_key(object), WEEK)
   end
 end
-lib[159] = conflicts
+lib[160] = conflicts
 end
 do
 local record, set, wake = lib[36], lib[38], lib[39]
 local guest_of = lib[8]
 local entry_of, is_too_large, object_named = lib[90], lib[95], lib[99]
-local leave_queue, request_of = lib[124], lib[128]
+local leave_queue, request_of = lib[124], lib[129]
 local BATCH = 500
 local function eject(object, holder)
   local request = request_of(object, holder)
@@ -4117,21 +4140,21 @@ local function eject_all(object)
       and members(object.queue, kept, BATCH) or {}
   until #holders == 0
 end
-lib[160] = eject_all
+lib[161] = eject_all
 end
 do
-local check_grants, note_offer = lib[135], lib[136]
-local conflicts = lib[159]
-local BACKFILL_SCAN, next_contender = lib[131], lib[133]
-local eject_all = lib[160]
+local check_grants, note_offer = lib[136], lib[137]
+local conflicts = lib[160]
+local BACKFILL_SCAN, next_contender = lib[132], lib[134]
+local eject_all = lib[161]
 local set, wake = lib[38], lib[39]
 local key_lists = lib[45]
 local grant, moment_after, ttl_for = lib[105], lib[106], lib[110]
 local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
 local entry_of, in_use, object_named, terms_of = lib[90], lib[94], lib[99], lib[102]
-local mark_waiter, settle = lib[141], lib[143]
+local mark_waiter, settle = lib[142], lib[144]
 local plain = lib[62]
-local leave_queue, promote, read_request, wake_followers = lib[124], lib[126], lib[127], lib[130]
+local leave_queue, promote, read_request, wake_followers = lib[124], lib[126], lib[128], lib[131]
 local shares = lib[67]
 local MESSAGE_HANDLES = {
   cap = true, conflict = {Skip = true, KeepNewest = true}, done = true, keyttl = true, limit = true, paused = true,
@@ -4240,16 +4263,16 @@ local function serve()
     end
   until not progress or #OBJECTS == 1
 end
-lib[161] = serve
+lib[162] = serve
 end
 do
-local call_guard, test_next = lib[134], lib[138]
+local call_guard, test_next = lib[135], lib[139]
 local announce, set, wake = lib[29], lib[38], lib[39]
 local max_hold = lib[116]
 local request_key = lib[20]
 local conclude, head_of, in_use, next_expiry, terms_of = lib[87], lib[93], lib[94], lib[97], lib[102]
 local slot_pauses = lib[82]
-local serve = lib[161]
+local serve = lib[162]
 local WATCHERS = 6
 local function next_moment(object)
   if STEPS < 0 then
@@ -4343,14 +4366,14 @@ local function finish()
     end
   end
 end
-lib[162] = WATCHERS
-lib[163] = finish
-lib[164] = look_again
-lib[165] = next_moment
-lib[166] = note_look
+lib[163] = WATCHERS
+lib[164] = finish
+lib[165] = look_again
+lib[166] = next_moment
+lib[167] = note_look
 end
 do
-local competitors = lib[157]
+local competitors = lib[158]
 local record, save, wake = lib[36], lib[37], lib[39]
 local key_lists = lib[45]
 local keys = lib[49]
@@ -4359,7 +4382,7 @@ local pauses = lib[81]
 local drop_lease, entry_of, lifecycle = lib[88], lib[90], lib[96]
 local plain = lib[62]
 local FIELDS, records = lib[1], lib[2]
-local leave_queue, order_of, read_request = lib[124], lib[125], lib[127]
+local leave_queue, order_of, read_request = lib[124], lib[125], lib[128]
 local next_epoch, recall, remember = lib[42], lib[43], lib[44]
 local shares = lib[67]
 local slots = lib[83]
@@ -4646,11 +4669,11 @@ local function release_shortcut(meta, args)
   announce_at(prefix, kind .. '/' .. name, text(NOW))
   return {'released', -1}
 end
-lib[167] = acquire_shortcut
-lib[168] = release_shortcut
+lib[168] = acquire_shortcut
+lib[169] = release_shortcut
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local announce, record = lib[29], lib[36]
 local USES = lib[48]
 local client_of = lib[70]
@@ -4659,7 +4682,7 @@ local is_parked, request_key, wake_key = lib[14], lib[20], lib[26]
 local conclude, object_for, return_lease = lib[87], lib[98], lib[101]
 local forget_waiter = lib[120]
 local recall, remember = lib[43], lib[44]
-local release_shortcut = lib[168]
+local release_shortcut = lib[169]
 local function free(object, request, holder, token, event, detail, member)
   local lease = membership.read(object, holder) or {token = ''}
   if (token ~= '' and token ~= lease.token) or not call('ZSCORE', object.leases, holder) then
@@ -4727,7 +4750,7 @@ operation('permit_release', FREES, function()
 end, release_shortcut)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local keep_spare = lib[76]
 local hold_pods = lib[113]
 local hold_records = lib[114]
@@ -4810,7 +4833,7 @@ operation('permit_renew', FREES, function()
 end)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local moment_after, set_expiry = lib[106], lib[108]
 local membership = lib[112]
 local newest = lib[117]
@@ -4871,7 +4894,7 @@ operation('permit_bind', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[163], lib[165]
+local finish, next_moment = lib[164], lib[166]
 local record = lib[36]
 local membership = lib[112]
 local object_of_key, return_lease = lib[100], lib[101]
@@ -4908,7 +4931,7 @@ operation('permit_reclaim', FREES, function()
 end)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local hold_records = lib[114]
 local holds = lib[115]
 local USES = lib[48]
@@ -4947,7 +4970,7 @@ operation('permit_hold', FREES, function()
 end)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local hold_pods = lib[113]
 local hold_records = lib[114]
 local holds = lib[115]
@@ -4974,7 +4997,7 @@ operation('permit_hold_record', FREES, function()
 end)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local record = lib[36]
 local object_of_key = lib[100]
 local recall, remember = lib[43], lib[44]
@@ -4990,7 +5013,7 @@ operation('permit_lost', GROWS, function()
 end)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local max_hold = lib[116]
 local lease_key = lib[15]
 local object_of_key = lib[100]
@@ -5003,8 +5026,8 @@ operation('permit_time_left', FREES, function()
 end)
 end
 do
-local competitors = lib[157]
-local finish, next_moment = lib[163], lib[165]
+local competitors = lib[158]
+local finish, next_moment = lib[164], lib[166]
 local hold_records = lib[114]
 local read_fields = lib[35]
 local listeners_of, listening = lib[54], lib[55]
@@ -5013,7 +5036,7 @@ local lease_key = lib[15]
 local pauses = lib[81]
 local in_use, object_for = lib[94], lib[98]
 local FIELDS, records = lib[1], lib[2]
-local followers_of, request_of, waiter_row = lib[119], lib[128], lib[129]
+local followers_of, request_of, waiter_row = lib[119], lib[129], lib[130]
 local shares = lib[67]
 local NAMESPACES = 100
 local OF_LEASE, SHOWN, AT = {'shared', 'listed', 'guestpod', 'guestuid', 'expires', 'members', 'claim'}, 5, {}
@@ -5119,7 +5142,7 @@ do
 local listeners_of = lib[54]
 local awaited_key, meta_of = lib[6], lib[16]
 local records = lib[2]
-local read_request, waiter_row = lib[127], lib[129]
+local read_request, waiter_row = lib[128], lib[130]
 local LONGEST_OBSTACLES = 200000
 local function absent_objects(limit)
   local absent = {}
@@ -5154,7 +5177,7 @@ end)
 end
 do
 local acquires = lib[111]
-local has_contender = lib[132]
+local has_contender = lib[133]
 local is_uninvited, pod_fields = lib[64], lib[65]
 local record, wake = lib[36], lib[39]
 local moment_for, set_expiry, set_permits, ttl_for = lib[107], lib[108], lib[109], lib[110]
@@ -5306,21 +5329,21 @@ local function keep_all(request)
   end
   return 'granted'
 end
-lib[169] = first_item
-lib[170] = is_of_predecessor
-lib[171] = keep_all
-lib[172] = lease_of
+lib[170] = first_item
+lib[171] = is_of_predecessor
+lib[172] = keep_all
+lib[173] = lease_of
 end
 do
-local ages = lib[158]
-local stand_guard = lib[137]
-local conflicts = lib[159]
-local BACKFILL_SCAN, has_contender = lib[131], lib[132]
-local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[147],
-  lib[148], lib[149], lib[150], lib[151], lib[152], lib[156]
-local finish, look_again, note_look = lib[163], lib[164], lib[166]
+local ages = lib[159]
+local stand_guard = lib[138]
+local conflicts = lib[160]
+local BACKFILL_SCAN, has_contender = lib[132], lib[133]
+local challenge, drop_outdated, follow, join_queues, keep_request, leader_of, use_reservation = lib[148],
+  lib[149], lib[150], lib[151], lib[152], lib[153], lib[157]
+local finish, look_again, note_look = lib[164], lib[165], lib[167]
 local is_uninvited = lib[64]
-local first_item, is_of_predecessor, keep_all, lease_of = lib[169], lib[170], lib[171], lib[172]
+local first_item, is_of_predecessor, keep_all, lease_of = lib[170], lib[171], lib[172], lib[173]
 local holds = lib[115]
 local announce, record = lib[29], lib[36]
 local key_lists = lib[45]
@@ -5332,15 +5355,15 @@ local id_of, is_parked, lease_key, namespace_of, request_key = lib[12], lib[14],
 local STARTED, check_count, conclude, entry_of, fits, head_of, in_use, is_too_large, object_named = lib[85],
   lib[86], lib[87], lib[90], lib[92], lib[93], lib[94], lib[95], lib[99]
 local lifecycle, return_lease = lib[96], lib[101]
-local stands_in = lib[144]
+local stands_in = lib[145]
 local plain = lib[62]
 local note_pod = lib[66]
 local records = lib[2]
-local forget_waiter, leave_queue, read_request, wake_followers = lib[120], lib[124], lib[127], lib[130]
+local forget_waiter, leave_queue, read_request, wake_followers = lib[120], lib[124], lib[128], lib[131]
 local shares = lib[67]
-local acquire_shortcut = lib[167]
+local acquire_shortcut = lib[168]
 local slot_pauses = lib[82]
-local serve = lib[161]
+local serve = lib[162]
 local AT_ONCE_HANDLES = {cap = true, keyttl = true, window = true}
 local HOLDERS_NAMED = 3
 local NUMBER_OPTIONS = {final = true, parallelism = true, time = true}
@@ -5731,8 +5754,8 @@ operation('permit_acquire', GROWS, function()
 end, acquire_shortcut)
 end
 do
-local pass_place = lib[155]
-local finish = lib[163]
+local pass_place = lib[156]
+local finish = lib[164]
 local record = lib[36]
 local key_lists = lib[45]
 local membership = lib[112]
@@ -5784,15 +5807,15 @@ operation('permit_cancel', FREES, function()
 end)
 end
 do
-local await_creation = lib[146]
-local WATCHERS, finish, look_again, note_look = lib[162], lib[163], lib[164], lib[166]
+local await_creation = lib[147]
+local WATCHERS, finish, look_again, note_look = lib[163], lib[164], lib[165], lib[167]
 local is_uninvited = lib[64]
 local key_lists = lib[45]
 local moment_for, set_expiry = lib[107], lib[108]
 local is_parked, lease_key, request_key, sequence_key = lib[14], lib[15], lib[20], lib[21]
 local entry_of, object_named = lib[90], lib[99]
-local stands_in, sticking_point = lib[144], lib[145]
-local read_request = lib[127]
+local stands_in, sticking_point = lib[145], lib[146]
+local read_request = lib[128]
 local function is_outdated(object)
   if object.parent and not call('HGET', object.parent, 'epoch') then
     return false -- the key has outlasted its object, and asking again would change nothing
@@ -5874,6 +5897,59 @@ operation('permit_heartbeat', FREES, function()
   end
   call('PEXPIRE', sequence_key(), PARKED_TTL)
   finish()
+  return reply
+end)
+end
+do
+local request_key = lib[20]
+operation('permit_listen', FREES, function()
+  local listener, last = ARGV[1], 2 + whole(2, 'count', 0, #ARGV - 2)
+  for i = 3, last do
+    local key = request_key(ARGV[i])
+    if may_go_on() and call('HGET', key, 'holder') then
+      call('HSET', key, 'listener', listener, 'slow', '1')
+    end
+  end
+  for i = last + 2, #ARGV, 2 do
+    local list = ARGV[i - 1]
+    if may_go_on() and call('PTTL', list) == -2 then
+      call('RPUSH', list, ARGV[i])
+      call('PEXPIRE', list, WAITER_TTL)
+    end
+  end
+  return {'queued', -1}
+end)
+end
+do
+local meta_of, request_key, sequence_key = lib[16], lib[20], lib[21]
+local FAR_BACK = 1000 -- waiters ahead
+local function far_back_at(id)
+  local holder, items = unpack(weigh(call('HMGET', request_key(id), 'holder', 'items')))
+  local object = holder and items and string.match(items, '^([^%s=]+)=%d+$')
+  if not object then
+    return nil
+  end
+  local meta = meta_of(object)
+  for _, entry in ipairs({holder, holder .. '#' .. id}) do -- see `entry_of`
+    if call('HGET', meta .. ':waiting', entry) == id then
+      local rank = call('ZRANK', meta .. ':queue', entry)
+      return rank and rank >= FAR_BACK and object or nil
+    end
+  end
+  return nil
+end
+operation('permit_stay', FREES, function()
+  local reply, has_caller = {'renewed', -1}, {}
+  for _, id in ipairs(ARGV) do
+    local object = may_go_on() and far_back_at(id)
+    if object and has_caller[object] then
+      call('PEXPIRE', request_key(id), WAITER_TTL)
+      reply[#reply + 1] = id
+    elseif object then
+      has_caller[object] = true -- if all waiters ahead were dead, no other call would move the queue
+    end
+  end
+  call('PEXPIRE', sequence_key(), WAITER_TTL, 'GT')
   return reply
 end)
 end
@@ -5980,13 +6056,13 @@ function lost_leases.bring_back_bound(parent, leases)
     end
   end
 end
-lib[173] = lost_leases
+lib[174] = lost_leases
 end
 do
-local finish, next_moment = lib[163], lib[165]
+local finish, next_moment = lib[164], lib[166]
 local record = lib[36]
 local keys = lib[49]
-local lost_leases = lib[173]
+local lost_leases = lib[174]
 local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
 local lifecycle, object_of_key = lib[96], lib[100]
@@ -6071,8 +6147,8 @@ operation('permit_define', GROWS, function()
 end)
 end
 do
-local competitors = lib[157]
-local finish = lib[163]
+local competitors = lib[158]
+local finish = lib[164]
 local announce, broadcast, record = lib[29], lib[31], lib[36]
 local keys = lib[49]
 local may_delete = lib[59]
@@ -6122,7 +6198,7 @@ operation('permit_delete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[163], lib[165]
+local finish, next_moment = lib[164], lib[166]
 local broadcast, record = lib[31], lib[36]
 local keys = lib[49]
 local lifecycle, object_for = lib[96], lib[98]
@@ -6150,7 +6226,7 @@ operation('permit_reset', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[163], lib[165]
+local finish, next_moment = lib[164], lib[166]
 local MAKES = lib[46]
 local moment_after = lib[106]
 local id_of, split_id = lib[12], lib[24]
@@ -6180,7 +6256,7 @@ operation('permit_pause', GROWS, function()
 end)
 end
 do
-local finish, next_moment = lib[163], lib[165]
+local finish, next_moment = lib[164], lib[166]
 local keys = lib[49]
 local pauses = lib[81]
 local object_for = lib[98]
@@ -6213,12 +6289,12 @@ operation('permit_resume', FREES, function()
 end)
 end
 do
-local competitors = lib[157]
-local finish, next_moment = lib[163], lib[165]
+local competitors = lib[158]
+local finish, next_moment = lib[164], lib[166]
 local hold_records = lib[114]
 local record, set = lib[36], lib[38]
 local keys = lib[49]
-local lost_leases = lib[173]
+local lost_leases = lib[174]
 local pauses = lib[81]
 local in_use, lifecycle, object_for = lib[94], lib[96], lib[98]
 local records = lib[2]
@@ -6287,7 +6363,7 @@ operation('permit_import', GROWS, function()
 end)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local MENTIONS = lib[47]
 local object_for = lib[98]
 operation('permit_keep', FREES, function()
@@ -6317,15 +6393,15 @@ local function stop_running(object, holder)
     forget_waiter(object, holder)
   end
 end
-lib[174] = lease_to_run
-lib[175] = stop_running
+lib[175] = lease_to_run
+lib[176] = stop_running
 end
 do
-local finish, next_moment = lib[163], lib[165]
+local finish, next_moment = lib[164], lib[166]
 local broadcast, record = lib[31], lib[36]
 local USES = lib[48]
 local end_waits = lib[52]
-local lease_to_run, stop_running = lib[174], lib[175]
+local lease_to_run, stop_running = lib[175], lib[176]
 local lifecycle, object_for = lib[96], lib[98]
 local memory_key, recall, remember = lib[41], lib[43], lib[44]
 local function repeated(object, holder, token)
@@ -6373,10 +6449,10 @@ operation('once_complete', FREES, function()
 end)
 end
 do
-local finish, next_moment = lib[163], lib[165]
+local finish, next_moment = lib[164], lib[166]
 local record = lib[36]
 local USES = lib[48]
-local lease_to_run, stop_running = lib[174], lib[175]
+local lease_to_run, stop_running = lib[175], lib[176]
 local object_for = lib[98]
 local recall, remember = lib[43], lib[44]
 local function decide(object, request, holder, token, reason)
@@ -6406,7 +6482,7 @@ operation('once_fail', FREES, function()
 end)
 end
 do
-local finish = lib[163]
+local finish = lib[164]
 local note_awaited = lib[34]
 local MAKES = lib[46]
 local keep_listener = lib[53]
@@ -6586,27 +6662,27 @@ local function finish(object)
     announce(object)
   end
 end
-lib[176] = answered
-lib[177] = await_creation
-lib[178] = begin_life
-lib[179] = change
-lib[180] = clear_fields
-lib[181] = finish
-lib[182] = latch
-lib[183] = look_again
-lib[184] = note_name
-lib[185] = number
-lib[186] = open_for
-lib[187] = register
-lib[188] = tell
-lib[189] = tell_progress
-lib[190] = unregister
-lib[191] = is_whole
+lib[177] = answered
+lib[178] = await_creation
+lib[179] = begin_life
+lib[180] = change
+lib[181] = clear_fields
+lib[182] = finish
+lib[183] = latch
+lib[184] = look_again
+lib[185] = note_name
+lib[186] = number
+lib[187] = open_for
+lib[188] = register
+lib[189] = tell
+lib[190] = tell_progress
+lib[191] = unregister
+lib[192] = is_whole
 end
 do
 local broadcast, record = lib[31], lib[36]
 local keys = lib[49]
-local change, finish, latch = lib[179], lib[181], lib[182]
+local change, finish, latch = lib[180], lib[182], lib[183]
 local index_key = lib[13]
 local is_foreign, is_successor = lib[57], lib[58]
 local records = lib[2]
@@ -6733,11 +6809,11 @@ local function reset(request, detail, kind)
   broadcast(object, 'reset ' .. object.epoch)
   return {'reset', until_moment(kind.deadline(object)), object.epoch}
 end
-lib[192] = define
-lib[193] = import
-lib[194] = latch_for
-lib[195] = latch_kind
-lib[196] = reset
+lib[193] = define
+lib[194] = import
+lib[195] = latch_for
+lib[196] = latch_kind
+lib[197] = reset
 end
 do
 local notes = {}
@@ -6767,12 +6843,12 @@ do
     call('HDEL', object.called, field(topic, id))
   end
 end
-lib[197] = notes
+lib[198] = notes
 end
 do
-local number = lib[185]
+local number = lib[186]
 local legacy = lib[3]
-local notes = lib[197]
+local notes = lib[198]
 local records = lib[2]
 local participants = {}
 do
@@ -6907,12 +6983,12 @@ do
     return call('ZSCORE', counted, id) and '+' .. id or id
   end
 end
-lib[198] = participants
+lib[199] = participants
 end
 do
 local legacy = lib[3]
-local notes = lib[197]
-local participants = lib[198]
+local notes = lib[198]
+local participants = lib[199]
 local coming = {}
 do
   local SHOWN = 100
@@ -6966,12 +7042,12 @@ do
     return ''
   end
 end
-lib[199] = coming
+lib[200] = coming
 end
 do
 local record = lib[36]
-local answered, change, finish, tell = lib[176], lib[179], lib[181], lib[188]
-local latch_for = lib[194]
+local answered, change, finish, tell = lib[177], lib[180], lib[182], lib[189]
+local latch_for = lib[195]
 local end_waits = lib[52]
 local id_of = lib[12]
 local remember = lib[44]
@@ -7013,10 +7089,10 @@ function failing.once(use, act)
   local phase = object.state.phase
   return {code, until_moment(kind.deadline(object)), phase, phase == 'Failed' and object.state.reason or ''}
 end
-lib[200] = failing
+lib[201] = failing
 end
 do
-local coming = lib[199]
+local coming = lib[200]
 local read_fields = lib[35]
 local listeners_of, listening = lib[54], lib[55]
 local records = lib[2]
@@ -7048,13 +7124,13 @@ local function snapshot(object, kind, waiters_limit, own)
   own.coming = records.tabulate(expected, {'id', 'name', 'failure'})
   return records.append({'read', until_moment(kind.deadline(object))}, own)
 end
-lib[201] = named_rows
-lib[202] = snapshot
+lib[202] = named_rows
+lib[203] = snapshot
 end
 do
 local announce, broadcast, record = lib[29], lib[31], lib[36]
 local keys = lib[49]
-local latch = lib[182]
+local latch = lib[183]
 local drop_listeners = lib[51]
 local may_delete = lib[59]
 local recall, remember = lib[43], lib[44]
@@ -7083,7 +7159,7 @@ operation('latch_delete', FREES, function()
 end)
 end
 do
-local finish, latch, unregister = lib[181], lib[182], lib[190]
+local finish, latch, unregister = lib[182], lib[183], lib[191]
 operation('latch_leave', FREES, function()
   local object = latch()
   unregister(object, ARGV[1])
@@ -7092,14 +7168,14 @@ operation('latch_leave', FREES, function()
 end)
 end
 do
-local coming = lib[199]
-local failing = lib[200]
+local coming = lib[200]
+local failing = lib[201]
 local record = lib[36]
 local MAKES, USES = lib[46], lib[48]
-local change, finish, number, tell_progress = lib[179], lib[181], lib[185], lib[189]
+local change, finish, number, tell_progress = lib[180], lib[182], lib[186], lib[190]
 local legacy = lib[3]
-local notes = lib[197]
-local participants = lib[198]
+local notes = lib[198]
+local participants = lib[199]
 local records = lib[2]
 local RECORDED = 50 -- failures of one report that the history gets
 local function read_arguments()
@@ -7225,11 +7301,11 @@ operation('latch_expect', GROWS, function()
 end)
 end
 do
-local failing = lib[200]
+local failing = lib[201]
 local record = lib[36]
 local USES = lib[48]
-local finish, tell_progress = lib[181], lib[189]
-local participants = lib[198]
+local finish, tell_progress = lib[182], lib[190]
+local participants = lib[199]
 local records = lib[2]
 operation('latch_repeat', FREES, function()
   local repeats = records.rows(1, 'repeats', {created = true})
@@ -7257,9 +7333,9 @@ operation('latch_repeat', FREES, function()
 end)
 end
 do
-local coming = lib[199]
-local failing = lib[200]
-local change, finish = lib[179], lib[181]
+local coming = lib[200]
+local failing = lib[201]
+local change, finish = lib[180], lib[182]
 operation('latch_hold', GROWS, function()
   local holder, superseded = ARGV[1], ARGV[2] == '1' and '1' or ''
   local object, kind = failing.latch(nil)
@@ -7283,9 +7359,9 @@ operation('latch_hold', GROWS, function()
 end)
 end
 do
-local failing = lib[200]
+local failing = lib[201]
 local MAKES = lib[46]
-local change = lib[179]
+local change = lib[180]
 operation('latch_fail', GROWS, function()
   return failing.once(MAKES, function(object, kind)
     local phase = object.state.phase
@@ -7303,10 +7379,10 @@ operation('latch_fail', GROWS, function()
 end)
 end
 do
-local failing = lib[200]
+local failing = lib[201]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields = lib[179], lib[180]
+local change, clear_fields = lib[180], lib[181]
 operation('latch_reopen', GROWS, function()
   local timeout = whole(2, 'timeout', 0)
   return failing.once(USES, function(object, kind)
@@ -7326,14 +7402,14 @@ operation('latch_reopen', GROWS, function()
 end)
 end
 do
-local coming = lib[199]
-local failing = lib[200]
+local coming = lib[200]
+local failing = lib[201]
 local record = lib[36]
-local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[178], lib[179], lib[180],
-  lib[191], lib[184], lib[185], lib[188]
-local latch_kind = lib[195]
+local begin_life, change, clear_fields, is_whole, note_name, number, tell = lib[179], lib[180], lib[181],
+  lib[192], lib[185], lib[186], lib[189]
+local latch_kind = lib[196]
 local end_waits, listening = lib[52], lib[55]
-local notes = lib[197]
+local notes = lib[198]
 local FIELDS = lib[1]
 local CYCLES_LIMIT = 10000
 local NAMED_MOST = 3
@@ -7494,35 +7570,35 @@ local BARRIER = latch_kind{
   end,
 }
 failing.kinds.barrier = BARRIER
-lib[203] = BARRIER
-lib[204] = add_arrival
-lib[205] = advance
-lib[206] = arrived
-lib[207] = deadline
-lib[208] = is_cyclic
-lib[209] = open_if_complete
-lib[210] = progress
-lib[211] = resume_deadline
-lib[212] = set_deadline
-lib[213] = target
+lib[204] = BARRIER
+lib[205] = add_arrival
+lib[206] = advance
+lib[207] = arrived
+lib[208] = deadline
+lib[209] = is_cyclic
+lib[210] = open_if_complete
+lib[211] = progress
+lib[212] = resume_deadline
+lib[213] = set_deadline
+lib[214] = target
 end
 do
-local BARRIER = lib[203]
-local define = lib[192]
+local BARRIER = lib[204]
+local define = lib[193]
 operation('barrier_define', GROWS, function()
   return define(BARRIER)
 end)
 end
 do
-local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[203],
-  lib[204], lib[205], lib[206], lib[207], lib[209], lib[210], lib[213]
-local coming = lib[199]
+local BARRIER, add_arrival, advance, arrived, deadline, open_if_complete, progress, target = lib[204],
+  lib[205], lib[206], lib[207], lib[208], lib[210], lib[211], lib[214]
+local coming = lib[200]
 local MAKES = lib[46]
-local answered, change, finish, note_name, number, tell_progress = lib[176], lib[179], lib[181], lib[184],
-  lib[185], lib[189]
-local latch_for = lib[194]
-local notes = lib[197]
-local participants = lib[198]
+local answered, change, finish, note_name, number, tell_progress = lib[177], lib[180], lib[182], lib[185],
+  lib[186], lib[190]
+local latch_for = lib[195]
+local notes = lib[198]
+local participants = lib[199]
 local remember = lib[44]
 local function rename(object, who)
   local at = who.ended == 'rename' and call('ZSCORE', object.arrivals, who.uid)
@@ -7588,12 +7664,12 @@ end)
 end
 do
 local BARRIER, add_arrival, advance, deadline, is_cyclic, open_if_complete, progress, resume_deadline =
-  lib[203], lib[204], lib[205], lib[207], lib[208], lib[209], lib[210], lib[211]
+  lib[204], lib[205], lib[206], lib[208], lib[209], lib[210], lib[211], lib[212]
 local MAKES = lib[46]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[177],
-  lib[181], lib[183], lib[185], lib[186], lib[187], lib[189], lib[190]
-local latch_for = lib[194]
-local participants = lib[198]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[178],
+  lib[182], lib[184], lib[186], lib[187], lib[188], lib[190], lib[191]
+local latch_for = lib[195]
+local participants = lib[199]
 local function awaited(object, holder, cycle)
   if not is_cyclic(object) then
     return 1
@@ -7648,14 +7724,14 @@ operation('barrier_wait', GROWS, function()
 end)
 end
 do
-local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[203], lib[205],
-  lib[206], lib[207], lib[208], lib[210], lib[212], lib[213]
+local BARRIER, advance, arrived, deadline, is_cyclic, progress, set_deadline, target = lib[204], lib[206],
+  lib[207], lib[208], lib[209], lib[211], lib[213], lib[214]
 local record = lib[36]
 local USES = lib[48]
-local change, clear_fields, finish, tell_progress = lib[179], lib[180], lib[181], lib[189]
-local latch_for = lib[194]
-local notes = lib[197]
-local participants = lib[198]
+local change, clear_fields, finish, tell_progress = lib[180], lib[181], lib[182], lib[190]
+local latch_for = lib[195]
+local notes = lib[198]
+local participants = lib[199]
 local memory_key = lib[41]
 local function withdraw(object, who)
   local was_counted = call('ZREM', object.arrivals, who.id) == 1
@@ -7694,10 +7770,10 @@ operation('barrier_withdraw', FREES, function()
 end)
 end
 do
-local BARRIER, advance, arrived = lib[203], lib[205], lib[206]
-local finish = lib[181]
-local latch_for = lib[194]
-local named_rows, snapshot = lib[201], lib[202]
+local BARRIER, advance, arrived = lib[204], lib[206], lib[207]
+local finish = lib[182]
+local latch_for = lib[195]
+local named_rows, snapshot = lib[202], lib[203]
 operation('barrier_read', FREES, function()
   local limit, waiters_limit = whole(1, 'arrivals_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, BARRIER)
@@ -7712,16 +7788,16 @@ operation('barrier_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[203]
-local reset = lib[196]
+local BARRIER = lib[204]
+local reset = lib[197]
 operation('barrier_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], BARRIER)
 end)
 end
 do
-local BARRIER, arrived, is_cyclic, set_deadline = lib[203], lib[206], lib[208], lib[212]
-local change, clear_fields, note_name, number = lib[179], lib[180], lib[184], lib[185]
-local import = lib[193]
+local BARRIER, arrived, is_cyclic, set_deadline = lib[204], lib[207], lib[209], lib[213]
+local change, clear_fields, note_name, number = lib[180], lib[181], lib[185], lib[186]
+local import = lib[194]
 local function revive(object, lost)
   for _, arrival in ipairs(lost.lists.arrivals or {}) do
     call('ZADD', object.arrivals, arrival.at, arrival.id)
@@ -7747,14 +7823,14 @@ operation('barrier_import', GROWS, function()
 end)
 end
 do
-local coming = lib[199]
-local failing = lib[200]
+local coming = lib[200]
+local failing = lib[201]
 local record = lib[36]
-local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[176], lib[178],
-  lib[179], lib[180], lib[181], lib[185], lib[188], lib[189]
-local latch_for, latch_kind = lib[194], lib[195]
+local answered, begin_life, change, clear_fields, finish, number, tell, tell_progress = lib[177], lib[179],
+  lib[180], lib[181], lib[182], lib[186], lib[189], lib[190]
+local latch_for, latch_kind = lib[195], lib[196]
 local end_waits = lib[52]
-local participants = lib[198]
+local participants = lib[199]
 local FIELDS = lib[1]
 local remember = lib[44]
 local function deadline()
@@ -7839,17 +7915,17 @@ local function change_counter(use, step)
   finish(object)
   return reply
 end
-lib[214] = WAITGROUP
-lib[215] = begin_round
-lib[216] = change_counter
-lib[217] = counter
-lib[218] = end_round
-lib[219] = progress
-lib[220] = repeated
+lib[215] = WAITGROUP
+lib[216] = begin_round
+lib[217] = change_counter
+lib[218] = counter
+lib[219] = end_round
+lib[220] = progress
+lib[221] = repeated
 end
 do
-local WAITGROUP = lib[214]
-local define = lib[192]
+local WAITGROUP = lib[215]
+local define = lib[193]
 operation('waitgroup_define', GROWS, function()
   return define(WAITGROUP)
 end)
@@ -7857,9 +7933,9 @@ end
 do
 local record = lib[36]
 local MAKES = lib[46]
-local change, note_name, number = lib[179], lib[184], lib[185]
-local notes = lib[197]
-local begin_round, change_counter, counter, repeated = lib[215], lib[216], lib[217], lib[220]
+local change, note_name, number = lib[180], lib[185], lib[186]
+local notes = lib[198]
+local begin_round, change_counter, counter, repeated = lib[216], lib[217], lib[218], lib[221]
 local function is_done(object, who)
   return call('ZSCORE', object.finished, who.uid)
     or object.state.phase ~= 'Done'
@@ -7890,13 +7966,13 @@ operation('waitgroup_add', GROWS, function()
 end)
 end
 do
-local coming = lib[199]
+local coming = lib[200]
 local record = lib[36]
 local USES = lib[48]
-local change, note_name, number = lib[179], lib[184], lib[185]
-local notes = lib[197]
-local participants = lib[198]
-local change_counter, counter, end_round, repeated = lib[216], lib[217], lib[218], lib[220]
+local change, note_name, number = lib[180], lib[185], lib[186]
+local notes = lib[198]
+local participants = lib[199]
+local change_counter, counter, end_round, repeated = lib[217], lib[218], lib[219], lib[221]
 local function take_unnamed(object, count)
   local left = number(object, 'anonymous') - count
   if left >= 0 then
@@ -7957,10 +8033,10 @@ end)
 end
 do
 local MAKES = lib[46]
-local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[177], lib[181],
-  lib[185], lib[186], lib[187], lib[189], lib[190]
-local latch_for = lib[194]
-local WAITGROUP, progress = lib[214], lib[219]
+local await_creation, finish, number, open_for, register, tell_progress, unregister = lib[178], lib[182],
+  lib[186], lib[187], lib[188], lib[190], lib[191]
+local latch_for = lib[195]
+local WAITGROUP, progress = lib[215], lib[220]
 operation('waitgroup_wait', GROWS, function()
   local request, cycle, allow_idle = ARGV[1], whole(2, 'cycle', 0), ARGV[3] == '1'
   local object = latch_for(MAKES, WAITGROUP)
@@ -7988,9 +8064,9 @@ operation('waitgroup_wait', GROWS, function()
 end)
 end
 do
-local latch_for = lib[194]
-local named_rows, snapshot = lib[201], lib[202]
-local WAITGROUP, counter = lib[214], lib[217]
+local latch_for = lib[195]
+local named_rows, snapshot = lib[202], lib[203]
+local WAITGROUP, counter = lib[215], lib[218]
 operation('waitgroup_read', FREES, function()
   local limit, waiters_limit = whole(1, 'members_limit', 0, LONGEST_LIST), whole(2, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, WAITGROUP)
@@ -8007,16 +8083,16 @@ operation('waitgroup_read', FREES, function()
 end)
 end
 do
-local reset = lib[196]
-local WAITGROUP = lib[214]
+local reset = lib[197]
+local WAITGROUP = lib[215]
 operation('waitgroup_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], WAITGROUP)
 end)
 end
 do
-local change, note_name, number = lib[179], lib[184], lib[185]
-local import = lib[193]
-local WAITGROUP, counter = lib[214], lib[217]
+local change, note_name, number = lib[180], lib[185], lib[186]
+local import = lib[194]
+local WAITGROUP, counter = lib[215], lib[218]
 local function revive(object, lost)
   for _, part in ipairs({'members', 'finished'}) do
     for _, member in ipairs(lost.lists[part] or {}) do
@@ -8039,9 +8115,9 @@ end)
 end
 do
 local broadcast, record = lib[31], lib[36]
-local begin_life, change, clear_fields, is_whole, number, tell = lib[178], lib[179], lib[180], lib[191],
-  lib[185], lib[188]
-local latch_kind = lib[195]
+local begin_life, change, clear_fields, is_whole, number, tell = lib[179], lib[180], lib[181], lib[192],
+  lib[186], lib[189]
+local latch_kind = lib[196]
 local end_waits = lib[52]
 local evaluated_key = lib[23]
 local INHERITED = lib[56]
@@ -8204,28 +8280,28 @@ local GATE = latch_kind{
     advance(object)
   end,
 }
-lib[221] = GATE
-lib[222] = advance
-lib[223] = ask
-lib[224] = change_cluster
-lib[225] = deadline
-lib[226] = decide
-lib[227] = set_deadline
-lib[228] = settle
+lib[222] = GATE
+lib[223] = advance
+lib[224] = ask
+lib[225] = change_cluster
+lib[226] = deadline
+lib[227] = decide
+lib[228] = set_deadline
+lib[229] = settle
 end
 do
-local GATE = lib[221]
-local define = lib[192]
+local GATE = lib[222]
+local define = lib[193]
 operation('gate_define', GROWS, function()
   return define(GATE)
 end)
 end
 do
-local GATE, advance, deadline, decide = lib[221], lib[222], lib[225], lib[226]
+local GATE, advance, deadline, decide = lib[222], lib[223], lib[226], lib[227]
 local set = lib[38]
 local USES = lib[48]
-local change, finish, number, tell_progress = lib[179], lib[181], lib[185], lib[189]
-local latch_for = lib[194]
+local change, finish, number, tell_progress = lib[180], lib[182], lib[186], lib[190]
+local latch_for = lib[195]
 local evaluated_key = lib[23]
 local EVALUATED_TTL = 5000
 local function note(object, verdict, fields)
@@ -8266,10 +8342,10 @@ operation('gate_evaluate', GROWS, function()
 end)
 end
 do
-local GATE = lib[221]
+local GATE = lib[222]
 local announce, set = lib[29], lib[38]
-local finish = lib[181]
-local latch_for = lib[194]
+local finish = lib[182]
+local latch_for = lib[195]
 operation('gate_recheck', GROWS, function()
   local object = latch_for(nil, GATE)
   local state = object.state
@@ -8284,10 +8360,10 @@ operation('gate_recheck', GROWS, function()
 end)
 end
 do
-local GATE, advance, deadline, settle = lib[221], lib[222], lib[225], lib[228]
+local GATE, advance, deadline, settle = lib[222], lib[223], lib[226], lib[229]
 local MAKES = lib[46]
-local answered, change, finish = lib[176], lib[179], lib[181]
-local latch_for = lib[194]
+local answered, change, finish = lib[177], lib[180], lib[182]
+local latch_for = lib[195]
 local remember = lib[44]
 operation('gate_override', GROWS, function()
   local request, override = ARGV[1], ARGV[2]
@@ -8316,11 +8392,11 @@ operation('gate_override', GROWS, function()
 end)
 end
 do
-local GATE, advance, ask, deadline = lib[221], lib[222], lib[223], lib[225]
+local GATE, advance, ask, deadline = lib[222], lib[223], lib[224], lib[226]
 local MAKES = lib[46]
-local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[177],
-  lib[181], lib[183], lib[185], lib[186], lib[187], lib[189], lib[190]
-local latch_for = lib[194]
+local await_creation, finish, look_again, number, open_for, register, tell_progress, unregister = lib[178],
+  lib[182], lib[184], lib[186], lib[187], lib[188], lib[190], lib[191]
+local latch_for = lib[195]
 local function stay(object, request)
   register(object, request)
   local asked = ask(object)
@@ -8363,10 +8439,10 @@ operation('gate_wait', GROWS, function()
 end)
 end
 do
-local GATE, advance = lib[221], lib[222]
-local finish = lib[181]
-local latch_for = lib[194]
-local snapshot = lib[202]
+local GATE, advance = lib[222], lib[223]
+local finish = lib[182]
+local latch_for = lib[195]
+local snapshot = lib[203]
 operation('gate_read', FREES, function()
   local waiters_limit = whole(1, 'waiters_limit', 0, LONGEST_ARGS)
   local object = latch_for(nil, GATE)
@@ -8379,15 +8455,15 @@ operation('gate_read', FREES, function()
 end)
 end
 do
-local GATE = lib[221]
-local reset = lib[196]
+local GATE = lib[222]
+local reset = lib[197]
 operation('gate_reset', FREES, function()
   return reset(ARGV[1], ARGV[2], GATE)
 end)
 end
 do
-local GATE, set_deadline = lib[221], lib[227]
-local import = lib[193]
+local GATE, set_deadline = lib[222], lib[228]
+local import = lib[194]
 operation('gate_import', GROWS, function()
   return import(GATE, function(object)
     set_deadline(object)
@@ -8396,10 +8472,10 @@ operation('gate_import', GROWS, function()
 end)
 end
 do
-local GATE, change_cluster, deadline = lib[221], lib[224], lib[225]
+local GATE, change_cluster, deadline = lib[222], lib[225], lib[226]
 local keys = lib[49]
-local finish, is_whole = lib[181], lib[191]
-local latch_for = lib[194]
+local finish, is_whole = lib[182], lib[192]
+local latch_for = lib[195]
 operation('gate_inherit', FREES, function()
   local object = latch_for(nil, GATE)
   if not object.epoch then
@@ -8459,13 +8535,13 @@ operation('keys_read', FREES, function()
 end)
 end
 do
-local BARRIER = lib[203]
-local GATE = lib[221]
+local BARRIER = lib[204]
+local GATE = lib[222]
 local MENTIONS = lib[47]
-local finish = lib[181]
-local latch_for = lib[194]
+local finish = lib[182]
+local latch_for = lib[195]
 local id_of = lib[12]
-local WAITGROUP = lib[214]
+local WAITGROUP = lib[215]
 local KINDS = {barrier = BARRIER, gate = GATE, waitgroup = WAITGROUP}
 operation('latch_keep', FREES, function()
   local object = latch_for(MENTIONS, KINDS[string.match(id_of(KEY), '^%a+')])

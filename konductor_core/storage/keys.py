@@ -19,7 +19,8 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   onConflict, and its Job or pod; followed: other requests of its
                                                   holder wait with it, each as `member <request>` -> its member;
                                                   competitor hold: what competes; winner lostat: it has lost there;
-                                                  format: 4, unless an earlier release has made it.
+                                                  format: 4, unless an earlier release has made it; listener: the ID of
+                                                  the listener that takes its messages, always with `slow`.
                                                   The controller asks as `pod/<uid>` for an unscheduled pod: TTL 11 min
     konductor:{ns}:wake:<request>         list    a waiter blocks on it: `granted <when> <token> <ttl>`, `arm <ms>`,
                                                   `watch <ms>`, `look`, `probe`, `deleted`; TTL 60 s
@@ -53,6 +54,7 @@ user can be confined to it, and a cluster keeps it in one slot. Moments are the 
                                                   uid of the namespace, or `inherited`
     konductor:{ns}:written                string  only where the controller runs: shows that Redis accepts writes;
                                                   TTL 1 min
+    konductor:{ns}:listener:<listener>    channel has a subscriber while the waiters of that listener are alive
     konductor:{ns}:nudge                  channel the name of an object that changed, as semaphore/x; or pod/<uid>, if
                                                   there is news of the request that is parked for a pod
 
@@ -177,6 +179,7 @@ __all__ = [
     "everything",
     "index",
     "keys_limit",
+    "listener",
     "marker",
     "mirrors",
     "namespace_of",
@@ -320,6 +323,11 @@ def users(system: str) -> str:
 def written(system: str) -> str:
     """Return the key that the controller writes to see if Redis accepts it. It is in the controller's own namespace."""
     return _of(system, "written")
+
+
+def listener(namespace: str, name: str) -> str:
+    """Return the channel whose subscription shows that the waiters of a listener are alive."""
+    return _of(namespace, f"listener:{name}")
 
 
 def wake(namespace: str, request: str) -> str:

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_8fe47f2aeb"
+NAME: Final = "konductor_a168fc052c"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",
@@ -46,6 +46,7 @@ OPERATIONS: Final = (
     "permit_hold_record",
     "permit_import",
     "permit_keep",
+    "permit_listen",
     "permit_lost",
     "permit_pause",
     "permit_read",
@@ -54,6 +55,7 @@ OPERATIONS: Final = (
     "permit_renew",
     "permit_reset",
     "permit_resume",
+    "permit_stay",
     "permit_time_left",
     "pulse_note",
     "waitgroup_add",

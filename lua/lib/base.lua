@@ -12,6 +12,7 @@ local TEXT -- how many more characters the call may read of lists
 local CALLER, CALLER_TOKENS -- the request that the call is for, if it waits, and the tokens it got
 local CALLER_AT -- the object for which that request stays in the queue
 local WOKEN -- the requests that the call has sent a message, once there is one
+local LISTENING -- whether each listener that the call has asked for is subscribed, once there is one
 local INVITED -- the guests of the namespace, once the call has read them
 local LAST_HOLDER, LAST_NAMESPACE -- the holder whose namespace was asked for last, and the answer
 
@@ -40,7 +41,7 @@ local function begin_call(keys, args)
   STEPS = 10000
   TEXT = LONGEST_TEXT
   CALLER, CALLER_TOKENS, CALLER_AT = false, false, false
-  WOKEN, INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil, nil
+  WOKEN, LISTENING, INVITED, LAST_HOLDER, LAST_NAMESPACE = nil, nil, nil, nil, nil
 end
 
 -- Takes a step of a loop over data of any length; false if the call may take no more. The server runs one function at a

@@ -3,7 +3,7 @@
 --@import journal: record, set, wake
 --@import names: lease_key, request_key, wake_key
 --@import permits: drop_lease, entry_of, head_of, object_named, terms_of
---@import requests: forget_waiter, gone_from, invite_back, read_request
+--@import requests: forget_waiter, gone_from, invite_back, is_listening, read_request
 --@export call_guard, check_grants, note_offer, stand_guard, test_next
 
 local CHECK_AFTER = 10 -- ms from a grant until scripts check that its message was taken
@@ -57,13 +57,17 @@ end
 -- Notes that permits were granted to another waiter than the caller. A guard that gets them is no guard any more.
 local function note_offer(object, request)
   local terms = terms_of(object)
+  if request.look == terms.guarded then
+    terms.guarded = 0
+  end
+  -- A waiter whose listener is subscribed is alive, so no guard need look, unless earlier grants are still unchecked.
+  if terms.offered == 0 and request.listener and is_listening(request.listener) then
+    return
+  end
   object.offers = object.offers + 1
   if terms.offered == 0 then
     terms.offered = NOW
     set(object, 'offered', text(NOW))
-  end
-  if request.look == terms.guarded then
-    terms.guarded = 0
   end
 end
 

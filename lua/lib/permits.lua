@@ -332,7 +332,7 @@ local read_hash = plain.reader{
 --                  object.
 --   promoted       A flag: the aged waiters have been moved ahead. `promote` sets it, and `enter_queue` clears it when
 --                  an aged request enters.
---   offers         The number of grants that this call has made to blocked waiters. `note_offer` counts them from 0.
+--   offers         The number of grants to waiters in this call that must be checked. `note_offer` counts them from 0.
 --   skipped        The number of waiters that this call has dropped, or whose grant it has taken back. lib/requests and
 --                  lib/claims count them from 0.
 --   lapsed         A flag: a grant was not confirmed, so further waiters may be dead. `end_lease` and lib/claims set

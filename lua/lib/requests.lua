@@ -8,11 +8,12 @@
 --@import names: guest_of, is_parked, lease_key, request_key, wake_key
 --@import permits: entry_of, object_named
 --@export confirm, followers_of, forget_waiter, gone_from, invite_back, is_too_old, leave_queue, order_of, promote
---@export read_request, request_of, waiter_row, wake_followers
+--@export is_listening, read_request, request_of, waiter_row, wake_followers
 
 local BAND = 4398046511104 -- 2^42: room for the sequence below each priority
 local LONGEST_ITEMS = 50000 -- characters
 local CHARACTERS_PER_STEP = 500
+local ID_LENGTH = 32
 local PROMOTED_AT_ONCE = 1000
 
 -- Returns the queue order as one score: aged waiters first, then priority, then the namespace's sequence.
@@ -25,7 +26,7 @@ end
 local function read_request(id)
   local r = call('HMGET', request_key(id), 'holder', 'items', 'priority', 'seq', 'since', 'aged', 'ttl', 'pod',
     'uid', 'node', 'look', 'moves', 'guestpod', 'guestuid', 'client', 'followed', 'time', 'work', 'format',
-    'competitor', 'hold', 'winner')
+    'competitor', 'hold', 'winner', 'listener')
   if not r[1] then
     return nil
   end
@@ -34,6 +35,7 @@ local function read_request(id)
     aged = tonumber(r[6]), ttl = tonumber(r[7]), pod = r[13] or r[8], uid = r[14] or r[9], node = r[10],
     look = tonumber(r[11]), moves = tonumber(r[12]), client = r[15] or '', followed = r[16], time = tonumber(r[17]),
     work = r[18] or '', format = r[19], competitor = r[20], is_hold = r[21] and true, winner = r[22],
+    listener = r[23],
   }
   STEPS = STEPS - math.floor(#r[2] / CHARACTERS_PER_STEP)
   for item in string.gmatch(string.sub(r[2], 1, LONGEST_ITEMS), '%S+') do
@@ -102,15 +104,33 @@ local function confirm(object, holder, request)
   end
 end
 
+-- True unless a listener's subscription is known to be gone. Tenants may not call PUBSUB, but PUBLISH also counts.
+local function is_listening(listener)
+  LISTENING = LISTENING or {}
+  if LISTENING[listener] == nil then
+    LISTENING[listener] = try('PUBLISH', PREFIX .. 'listener:' .. string.sub(listener, 1, ID_LENGTH), '') ~= 0
+  end
+  return LISTENING[listener]
+end
+
+-- True if an unread message does not show that its waiter is gone. A listener takes one message after the other. A
+-- waiter that was skipped alive has a slow connection or none.
+local function may_read_late(id)
+  local slow, listener = unpack(call('HMGET', request_key(id), 'slow', 'listener'))
+  if listener then
+    return is_listening(listener)
+  end
+  return slow
+end
+
 -- Redis serves a blocked client as soon as the function that woke it has ended. So a message that a later function
 -- still finds shows that its waiter's connection is gone, unless the waiter is just about to block. Returns the moment
--- from which that is certain, or nil if all messages were taken. A waiter that was skipped alive has a slow connection
--- or none, and is not judged by its messages again. `told` is when it got the message before.
+-- from which that is certain, or nil if all messages were taken. `told` is when it got the message before.
 local function gone_from(id, told)
   local left = call('PTTL', wake_key(id))
   if id == CALLER or WOKEN and WOKEN[id] or left < 0 or left >= WAITER_TTL then -- the clock may tick during a call
     return nil
-  elseif call('HGET', request_key(id), 'slow') then
+  elseif may_read_late(id) then
     return math.huge
   end
   local called = NOW + call('PTTL', request_key(id)) - WAITER_TTL
@@ -132,6 +152,7 @@ end
 -- Tells a skipped waiter to ask again, in case that it lives. It returns to its place then.
 local function invite_back(id)
   wake(id, 'look')
+  call('HDEL', request_key(id), 'listener')
   try('HSET', request_key(id), 'slow', '1')
 end
 

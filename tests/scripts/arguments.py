@@ -42,6 +42,8 @@ ARGUMENTS: Final[dict[str, tuple[str | int, ...]]] = {
     "permit_cancel": ("r", "a", "timeout"),
     "permit_delete": ("r", "cli"),
     "permit_heartbeat": ("pod/a", "r"),
+    "permit_listen": ("l", 1, "r"),
+    "permit_stay": ("r",),
     "permit_pause": ("r", 9_000, "by a", "why"),
     "permit_resume": ("r", "by a"),
     "permit_hold": ("a", "keep", 7, 1_000),
