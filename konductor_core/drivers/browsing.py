@@ -29,7 +29,7 @@ SCANNED: Final = 1_000
 
 def nudges(driver: Driver, channel: str, interval: float) -> Generator[tuple[Kind, str] | None]:
     """Yield each object that a nudge channel names, and None after each subscription and quiet interval."""
-    session, attempts = Session(driver.servers, driver.call_timeout), Attempts(driver.retries)
+    session, attempts = Session(driver.servers, driver.call_timeout, call=driver.call), Attempts(driver.retries)
     quiet_at = boottime() + interval
     try:
         while True:

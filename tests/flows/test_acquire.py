@@ -20,7 +20,19 @@ from konductor_core.errors import (
 from konductor_core.flows.acquisition.permits import RENEW, AcquireRequest, LeaseState, acquire
 from konductor_core.flows.acquisition.requests import ACQUIRE
 from konductor_core.flows.protocol.records import to_words
-from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Block, Call, Receive, Send, Sleep
+from konductor_core.flows.protocol.steps import (
+    CONFIGURED,
+    KEPT,
+    REPORTED,
+    RESUBSCRIBED,
+    Answer,
+    Block,
+    Call,
+    Lane,
+    Receive,
+    Send,
+    Sleep,
+)
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
@@ -177,6 +189,24 @@ def test_a_waiter_sends_a_heartbeat_every_25_seconds() -> None:
     assert stage.at(Block).seconds == pytest.approx(25)
     stage.answer(None, after=25)
     stage.at(Call)
+
+
+def test_a_heartbeat_of_the_driver_replaces_that_of_the_waiter() -> None:
+    stage = waiting()
+    stage.answer(KEPT, after=15)
+    assert stage.at(Block).seconds == pytest.approx(25)
+
+
+@pytest.mark.parametrize(
+    "look, message, lane",
+    [(-1, None, Lane.WAITING), (-1, RESUBSCRIBED, Lane.WAITING), (-1, "look", Lane.ORDINARY), (9, None, Lane.ORDINARY)],
+)
+def test_a_call_that_may_bring_a_grant_does_not_queue_with_heartbeats(
+    look: int, message: str | None, lane: Lane
+) -> None:
+    stage = waiting(look=look)
+    stage.answer(message, after=25)
+    assert stage.at(Call).lane is lane
 
 
 def test_a_waiter_that_wakes_early_continues_to_block() -> None:

@@ -138,7 +138,9 @@ class AsyncDriver:
     async def _perform(self, step: Any, run: _Run, stop: AsyncFlag | None) -> Any:  # noqa: ANN401 - any step and its result
         if type(step) is Command:
             return (await self.call(step)).reply
-        run.session = run.session or AsyncSession(self.servers, self.call_timeout, stop, may_merge=not self.has_held)
+        run.session = run.session or AsyncSession(
+            self.servers, self.call_timeout, stop, call=self.call, may_merge=not self.has_held
+        )
         try:
             return await run.session.perform(step)
         except RedisError as error:

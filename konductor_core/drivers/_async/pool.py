@@ -61,11 +61,11 @@ class AsyncConnectionPool(Lender[AsyncConnection]):
         """Return the connection of another call, or a new one in place of a wait's, after `error` refused one."""
         self._full_until = boottime() + FULL_PAUSE
         for seconds in TAKEOVER_PAUSES:
-            if connection := await self._next_idle(min(until, boottime() + seconds)):
+            if connection := await self.next_idle(min(until, boottime() + seconds)):
                 return connection
             if boottime() >= until:
                 break
-            has_freed_a_file = self._withdraw()
+            has_freed_a_file = self._withdraw(spare_listeners=self._count_for_calls() > 0)
             try:
                 return await self._open(until, assured=inf if has_freed_a_file else ASSURED)
             except RedisError as again:
@@ -84,7 +84,23 @@ class AsyncConnectionPool(Lender[AsyncConnection]):
             if boottime() < self._full_until:
                 raise redis.ConnectionError("Too many connections")
             connection = await self._open(until, assured=0)
-        connection.is_waiting = not shared
+        connection.is_waiting, connection.is_shared = not shared, shared
+        return connection
+
+    async def borrow_for_listener(self, *, is_needed: bool) -> AsyncConnection:
+        """Return a connection for many waits. A call takes it over only if there is no other.
+
+        If it `is_needed` and no new one is allowed, it replaces that of a call or of a single wait.
+        """
+        until = boottime() + self.options.connect_timeout + self.options.timeout
+        try:
+            connection = await self._accepted(await self.borrow_for_wait(until))
+        except RedisError as error:
+            has_single_wait = any(other.is_waiting and not other.is_shared for other in self._connections())
+            if not (is_needed and is_full(error) and (has_single_wait or self._count_for_calls() > 1)):
+                raise
+            connection = await self.take_over(error, until)
+        connection.is_waiting = connection.is_shared = True
         return connection
 
     async def close(self) -> None:
@@ -98,13 +114,27 @@ class AsyncConnectionPool(Lender[AsyncConnection]):
             await self.sentinels.background.ended()
         await self.background.ended()
 
-    async def _next_idle(self, until: float) -> AsyncConnection | None:
+    async def next_idle(self, until: float) -> AsyncConnection | None:
+        """Return an idle connection, or the next that becomes idle before `until`, or None."""
         while not (connection := self.borrow_idle()) and boottime() < until:
             released = AsyncFlag()
             self._takers.append(released.set)
             await released.wait(until - boottime())
             with tolerate(ValueError):  # it was woken
                 self._takers.remove(released.set)
+        return connection
+
+    async def _accepted(self, connection: AsyncConnection) -> AsyncConnection:
+        """Return a connection once it has answered. A full server may refuse a new one only in its first reply."""
+        connection.is_waiting = False
+        try:
+            with suppress(ResponseError):  # not every user may ask
+                await connection.exchange(("PING",))
+        except BaseException as error:
+            self.drop(connection)
+            if isinstance(error, RedisError) and is_full(error):
+                self._full_until = boottime() + FULL_PAUSE
+            raise
         return connection
 
     async def _open(self, until: float, *, assured: float) -> AsyncConnection:

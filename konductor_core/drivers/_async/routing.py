@@ -53,7 +53,7 @@ class AsyncSingle:
 
     async def close(self) -> None:
         """Close all connections for good."""
-        await self._server.pool.close()
+        await self._server.close()
 
 
 class AsyncCluster:
@@ -88,7 +88,7 @@ class AsyncCluster:
     async def close(self) -> None:
         """Close all connections for good."""
         for server in self._map.close():
-            await server.pool.close()
+            await server.close()
 
     async def _learn(self, until: float) -> None:
         """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""

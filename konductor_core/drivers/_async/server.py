@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
+from konductor_core.drivers._async.listeners import AsyncListeners
+from konductor_core.drivers._async.turns import AsyncTurns
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
-from konductor_core.drivers.tasks.runtime import AsyncCallLimit
 from konductor_core.drivers.tasks.subscriptions import AsyncSubscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
 from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Call, Command
@@ -30,13 +31,15 @@ class AsyncServer:
     def __init__(self, pool: AsyncConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = AsyncSubscriptions(pool)
-        self._calls = AsyncCallLimit()
+        self.listeners = AsyncListeners(pool)
+        self._calls = AsyncTurns()
         self._probed = boottime()
 
     async def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
         """Run a step. If the caller `has_retry`, an idle connection that is dead does not use up its time."""
-        pool, until = self.pool, await self._calls.enter(until)
+        pool, ticket = self.pool, object()
         try:
+            until = await self._calls.enter(ticket, step.lane, until)
             if connection := pool.borrow_idle():
                 return await self._perform(connection, step, until, is_reused=has_retry)
             return await self._perform(await pool.borrow_new(until), step, until)
@@ -45,7 +48,12 @@ class AsyncServer:
                 raise
             return await self._perform(await pool.take_over(error, until), step, until)
         finally:
-            self._calls.leave()
+            self._calls.leave(ticket)
+
+    async def close(self) -> None:
+        """End all waits, and close all connections for good."""
+        self.listeners.close()
+        await self.pool.close()
 
     async def probe(self, key: str, seconds: float) -> None:
         """Check every few seconds, within `seconds`, if open connections still lead to the master. If not, drop them.
@@ -59,7 +67,8 @@ class AsyncServer:
         self._probed = now
         step, timeout, term = Command(("PERSIST", f"{key}:probe")), min(seconds / 2, PROBE_TIMEOUT), self.pool.term
         with tolerate(RedisError):
-            if connection := self.pool.borrow_idle():
+            # A busy client has no idle connection. To leave the server for that would disconnect all its waiters.
+            if connection := await self.pool.next_idle(now + timeout / 2 if self._calls.running else now):
                 await self._perform(connection, step, now + timeout)
                 return
         self.pool.leave(term)

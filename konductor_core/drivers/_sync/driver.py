@@ -139,7 +139,9 @@ class Driver:
     def _perform(self, step: Any, run: _Run, stop: Flag | None) -> Any:  # noqa: ANN401 - any step and its result
         if type(step) is Command:
             return (self.call(step)).reply
-        run.session = run.session or Session(self.servers, self.call_timeout, stop, may_merge=not self.has_held)
+        run.session = run.session or Session(
+            self.servers, self.call_timeout, stop, call=self.call, may_merge=not self.has_held
+        )
         try:
             return run.session.perform(step)
         except RedisError as error:

@@ -54,7 +54,7 @@ class Single:
 
     def close(self) -> None:
         """Close all connections for good."""
-        self._server.pool.close()
+        self._server.close()
 
 
 class Cluster:
@@ -89,7 +89,7 @@ class Cluster:
     def close(self) -> None:
         """Close all connections for good."""
         for server in self._map.close():
-            server.pool.close()
+            server.close()
 
     def _learn(self, until: float) -> None:
         """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
+from konductor_core.drivers._sync.listeners import Listeners
+from konductor_core.drivers._sync.turns import Turns
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
-from konductor_core.drivers.threads.runtime import CallLimit
 from konductor_core.drivers.threads.subscriptions import Subscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
 from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Call, Command
@@ -31,13 +32,15 @@ class Server:
     def __init__(self, pool: ConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = Subscriptions(pool)
-        self._calls = CallLimit()
+        self.listeners = Listeners(pool)
+        self._calls = Turns()
         self._probed = boottime()
 
     def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
         """Run a step. If the caller `has_retry`, an idle connection that is dead does not use up its time."""
-        pool, until = self.pool, self._calls.enter(until)
+        pool, ticket = self.pool, object()
         try:
+            until = self._calls.enter(ticket, step.lane, until)
             if connection := pool.borrow_idle():
                 return self._perform(connection, step, until, is_reused=has_retry)
             return self._perform(pool.borrow_new(until), step, until)
@@ -46,7 +49,12 @@ class Server:
                 raise
             return self._perform(pool.take_over(error, until), step, until)
         finally:
-            self._calls.leave()
+            self._calls.leave(ticket)
+
+    def close(self) -> None:
+        """End all waits, and close all connections for good."""
+        self.listeners.close()
+        self.pool.close()
 
     def probe(self, key: str, seconds: float) -> None:
         """Check every few seconds, within `seconds`, if open connections still lead to the master. If not, drop them.
@@ -60,7 +68,8 @@ class Server:
         self._probed = now
         step, timeout, term = Command(("PERSIST", f"{key}:probe")), min(seconds / 2, PROBE_TIMEOUT), self.pool.term
         with tolerate(RedisError):
-            if connection := self.pool.borrow_idle():
+            # A busy client has no idle connection. To leave the server for that would disconnect all its waiters.
+            if connection := self.pool.next_idle(now + timeout / 2 if self._calls.running else now):
                 self._perform(connection, step, now + timeout)
                 return
         self.pool.leave(term)

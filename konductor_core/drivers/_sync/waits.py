@@ -4,6 +4,7 @@
 Each belongs to one server. When the key moves to another server, because of its slot or a failover, the next step opens
 a connection there: a waiter would never be woken at the old one.
 
+The first waits for permits have a connection each, and further ones a mailbox at a listener.
 Where no more connections are allowed, a waiter does without one. It pauses, and its flow asks again.
 """
 
@@ -17,13 +18,16 @@ from redis.exceptions import MovedError, RedisError, ResponseError
 from konductor_core.drivers.failures import is_demoted, is_full, is_moving
 from konductor_core.drivers.threads.connection import Connection
 from konductor_core.drivers.threads.runtime import Flag
-from konductor_core.drivers.topology.pools import PROBE_INTERVAL, Borrowed
+from konductor_core.drivers.topology.pools import ASK_INTERVAL, PROBE_INTERVAL, SERVER_GRACE, Borrowed
 from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Receive, Send, Sleep, Subscribe
 from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from konductor_core.drivers._sync.listeners import Mailbox
     from konductor_core.drivers._sync.routing import Servers
     from konductor_core.drivers._sync.server import Server
     from konductor_core.drivers.threads.subscriptions import Subscription
@@ -31,25 +35,29 @@ if TYPE_CHECKING:
 
 __all__ = ["Session"]
 
-SERVER_GRACE: Final = 5.0
-"""Seconds that the server may be late to end a blocking command by itself. After that, the connection is dead."""
 DENIED_PAUSE: Final = 5.0
 """Seconds between the questions of a waiter whose user may not subscribe to the channel."""
-ASK_INTERVAL: Final = 2.0
-"""Seconds between the questions of a waiter without a connection: less than half a claim window."""
 
 
 class Session:
     """Performs the waiting steps of one flow. To connect may take `connect_timeout` seconds.
 
-    With `may_merge`, a subscription may take over the last connection for calls.
+    With `may_merge`, a subscription may take over the last connection for calls. `call` is for a listener.
     """
 
     def __init__(
-        self, servers: Servers, connect_timeout: float, stop: Flag | None = None, *, may_merge: bool = False
+        self,
+        servers: Servers,
+        connect_timeout: float,
+        stop: Flag | None = None,
+        *,
+        call: Callable[[Call], Any],
+        may_merge: bool = False,
     ) -> None:
         self._may_merge = may_merge
         self._servers = servers
+        self._call = call
+        self._mailbox: Mailbox | None = None
         self._connect_timeout = connect_timeout
         self._stop = stop
         self._server: Server | None = None
@@ -69,12 +77,16 @@ class Session:
             return self._wait(step, boottime() + min(step.connect_timeout, self._connect_timeout))
         except RedisError as error:
             reraise_interruption(error)
-            if not is_full(error) and not (self._held and self._held.is_withdrawn):
+            is_withdrawn = self._held and self._held.is_withdrawn
+            if not is_full(error) and not is_withdrawn:
                 self._lost(error)
                 raise
         self.close()
         if isinstance(step, Subscribe):
             return None
+        if isinstance(step, Block) and self._server and is_withdrawn:
+            self._mailbox = self._server.listeners.mailbox(step, self._call)
+            return RESUBSCRIBED
         self._pause(min(step.seconds, ASK_INTERVAL))
         return RESUBSCRIBED
 
@@ -90,6 +102,9 @@ class Session:
 
     def close(self) -> None:
         """Return or close the connection. This does not wait, so no cancellation interrupts it."""
+        if self._mailbox:
+            self._mailbox.close()
+            self._mailbox = None
         held, self._held = self._held, None
         if held:
             held.close()
@@ -103,9 +118,7 @@ class Session:
             self.close()
         self._server, held = server, self._held
         if isinstance(step, Block):
-            if not isinstance(held, _Blocker):
-                self._held = held = _Blocker(server.pool, server.pool.borrow_for_wait(connect_until))
-            return held.wait(step.keys, step.seconds)
+            return self._block(server, step, connect_until)
         if held is None or isinstance(held, _Blocker) or isinstance(step, Subscribe):
             self._held = server.subscriptions.subscribe(step.channel, connect_until, may_merge=self._may_merge)
             return RESUBSCRIBED if isinstance(step, Listen) else None
@@ -113,6 +126,27 @@ class Session:
             self._pause(min(step.seconds, DENIED_PAUSE))
             return RESUBSCRIBED
         return held.listen(min(step.seconds, PROBE_INTERVAL))
+
+    def _block(self, server: Server, step: Block, connect_until: float) -> str | None:
+        """Block on a connection of this wait if it can have one, and else on those of a listener."""
+        if self._mailbox and self._mailbox.keys != step.keys:
+            self.close()
+        if self._mailbox is None:
+            try:
+                if not isinstance(self._held, _Blocker):
+                    self._held = _Blocker.open(server, connect_until)
+                if self._held:
+                    return self._held.wait(step.keys, step.seconds)
+            except RedisError as error:
+                reraise_interruption(error)
+                if not is_full(error):
+                    raise
+                self.close()
+            self._mailbox = server.listeners.mailbox(step, self._call)
+        message = self._mailbox.wait(server.pool, step.seconds)
+        if message == RESUBSCRIBED:
+            self.close()
+        return message
 
     def _send(self, call: Call) -> _Blocker | None:
         """Send a call on the connection of the last wait, and hand that over; not if replicas must acknowledge."""
@@ -143,6 +177,10 @@ class Session:
             self._servers.lost(server)
 
 
+class _Seat:
+    """Stands for a wait among those with a connection of their own, from before that connection is open."""
+
+
 class _Blocker(Borrowed[Connection]):
     """Blocks on lists. It stays blocked between two waits, and so misses no message. Its methods raise `RedisError`.
 
@@ -152,6 +190,22 @@ class _Blocker(Borrowed[Connection]):
     carries_calls = False
     _overdue = 0.0
     """While a reply is due: the moment by which a wait must end, or at which a call was sent."""
+
+    def __init__(self, server: Server, connection: Connection, seat: _Seat) -> None:
+        super().__init__(server.pool, connection)
+        self._owners, self._seat = server.listeners.owners, seat
+
+    @classmethod
+    def open(cls, server: Server, until: float) -> _Blocker | None:
+        """Return a blocker with a connection, or None if too many waits have one."""
+        seat = _Seat()
+        if not server.listeners.admit_owner(seat):
+            return None
+        try:
+            return cls(server, server.pool.borrow_for_wait(until), seat)
+        except BaseException:
+            server.listeners.owners.discard(seat)
+            raise
 
     def wait(self, keys: tuple[str, ...], seconds: float) -> str | None:
         """Return the next message, or None after `seconds`."""
@@ -189,6 +243,7 @@ class _Blocker(Borrowed[Connection]):
 
     def close(self) -> None:
         """Return the connection, or close it if a reply is still due."""
+        self._owners.discard(self._seat)
         if self._overdue:
             self.pool.drop(self.connection)
         else:

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Awaitable
 
 __all__ = [
+    "CALLS_AT_ONCE",
     "AsyncBackground",
-    "AsyncCallLimit",
     "AsyncFlag",
     "AsyncLocal",
     "at_most",
@@ -33,7 +33,7 @@ __all__ = [
 T = TypeVar("T")
 Work: TypeAlias = Callable[[], Coroutine[Any, Any, T]]
 CALLS_AT_ONCE: Final = 16
-"""The limit of concurrent calls. The server runs one function at a time, so more would only open more connections."""
+"""The limit of concurrent calls to one server."""
 _CLEANUPS: Final[set[asyncio.Task[Any]]] = set()
 """The clean-ups that a client waits for before it closes its connections."""
 
@@ -142,29 +142,6 @@ class AsyncBackground:
             self.cancel()  # before Python 3.12, redis-py may swallow a cancellation
             await asyncio.wait(self._tasks, timeout=0.05)
         await sleep(0)
-
-
-class AsyncCallLimit:
-    """The turns of concurrent calls to one server, which has answered last at `answered_at`."""
-
-    answered_at = 0.0
-
-    def __init__(self) -> None:
-        self._turns = asyncio.Semaphore(CALLS_AT_ONCE)
-        self.leave = self._turns.release
-
-    async def enter(self, until: float) -> float:
-        """Wait for a turn, and return the call's deadline. That moves on for as long as the server answers others."""
-        if not self._turns.locked():
-            await self._turns.acquire()
-            return until
-        allowed = until - boottime()
-        while (left := max(until, self.answered_at + allowed) - boottime()) > 0:
-            with suppress(TimeoutError):
-                async with at_most(left):
-                    await self._turns.acquire()
-                return max(until, self.answered_at + allowed)
-        raise no_answer()
 
 
 class AsyncLocal(Generic[T]):

@@ -15,7 +15,7 @@ import sys
 import threading
 import time
 from math import inf
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
 from konductor_core.drivers.failures import no_answer
 from konductor_core.drivers.threads.forks import prepare_for_forks
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 __all__ = [
+    "CALLS_AT_ONCE",
     "Background",
-    "CallLimit",
     "Flag",
     "Local",
     "call_back",
@@ -39,6 +39,8 @@ __all__ = [
 ]
 
 T = TypeVar("T")
+CALLS_AT_ONCE: Final = 32
+"""The limit of concurrent calls to one server. Usual thread pools stay within it."""
 
 prepare_for_forks()
 
@@ -104,9 +106,9 @@ class Flag:
 class Background:
     """Work that may outlast its caller. A thread cannot be cancelled: it ends when its connection does."""
 
-    def spawn(self, work: Callable[[], object]) -> None:
-        """Run `work` in a thread, if one can start."""
-        spawn(work)
+    def spawn(self, work: Callable[[], object]) -> bool:
+        """Run `work` in a thread. Return False if none can start."""
+        return spawn(work)
 
     def within(
         self,
@@ -154,19 +156,6 @@ class Background:
         """Do nothing."""
 
     def ended(self) -> None:
-        """Do nothing."""
-
-
-class CallLimit:
-    """No limit: the program decides how many threads call at the same time."""
-
-    answered_at = 0.0
-
-    def enter(self, until: float) -> float:
-        """Return the deadline of a call."""
-        return until
-
-    def leave(self) -> None:
         """Do nothing."""
 
 

@@ -25,6 +25,10 @@ SILENCE: Final = 0.5
 PROBE_INTERVAL: Final = 5.0
 PROBE_TIMEOUT: Final = 1.0
 """Seconds between two probes of a server, and the limit for one."""
+SERVER_GRACE: Final = 5.0
+"""Seconds that the server may be late to end a blocking command by itself. After that, the connection is dead."""
+ASK_INTERVAL: Final = 2.0
+"""Seconds between the questions of a waiter without a connection: less than half a claim window."""
 KEPT_WHEN_FULL: Final = 2
 """Idle connections that a pool keeps once it was refused one: other processes need the rest."""
 
@@ -40,11 +44,14 @@ class Place(NamedTuple):
 
 
 class Pooled:
-    """A connection as its pool sees it. It was opened in `term`. A call can withdraw one that `is_waiting`."""
+    """A connection as its pool sees it. It was opened in `term`. A call can withdraw one that `is_waiting`.
+
+    One that `is_shared` serves many waits. One that `has_served` is known to be accepted by the server.
+    """
 
     target: Target
     term = 0
-    is_waiting = is_withdrawn = False
+    is_waiting = is_shared = is_withdrawn = has_served = False
 
     def shut_down(self) -> None:
         """End the connection, which another thread or task uses."""
@@ -108,10 +115,12 @@ class Lender(Generic[C]):
     def release(self, connection: C) -> None:
         """Take back a connection on which no reply is due."""
         is_spare = self._full_until and len(self._idle) >= KEPT_WHEN_FULL
+        if connection.is_waiting and self._idle and isinstance(self._target, SentinelList):
+            is_spare = True  # behind Sentinels each wait opens a new connection, so these would pile up
         if self._closed or connection.term != self.term or connection.is_withdrawn or is_spare:
             self.drop(connection)
             return
-        connection.is_waiting = False
+        connection.is_waiting, connection.has_served = False, True
         self._idle.append(connection)
         if self._takers:
             self._takers.popleft()()
@@ -167,10 +176,17 @@ class Lender(Generic[C]):
     def _connections(self) -> list[C]:
         return [connection for reference in list(self._all) if (connection := reference())]
 
-    def _withdraw(self) -> bool:
-        """End the connection of one wait; return whether there was any."""
-        for connection in self._connections():
-            if connection.is_waiting:
+    def _count_for_calls(self) -> int:
+        """Return the number of open connections that no wait has."""
+        return sum(
+            connection.has_served and not (connection.is_waiting or connection.is_shared or connection.is_withdrawn)
+            for connection in self._connections()
+        )
+
+    def _withdraw(self, *, spare_listeners: bool) -> bool:
+        """End the connection of one wait, or else that of a listener; return whether there was any."""
+        for connection in sorted(self._connections(), key=lambda connection: connection.is_shared):
+            if connection.is_waiting and not (connection.is_shared and spare_listeners):
                 connection.is_waiting, connection.is_withdrawn = False, True
                 connection.shut_down()
                 return True

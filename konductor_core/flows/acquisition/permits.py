@@ -27,12 +27,15 @@ from konductor_core.flows.protocol.records import to_record
 from konductor_core.flows.protocol.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
+    KEPT,
     NO_FAILOVER,
+    RESUBSCRIBED,
     Answer,
     Block,
     Call,
     Clock,
     Flow,
+    Lane,
     Receive,
     Send,
     Sleep,
@@ -83,6 +86,9 @@ have noted the first time, and treat a waiter that misses it as dead."""
 
 NO_MESSAGE: Final = "look"
 """Stands for a message when a waiter asks again by itself."""
+
+HEARTBEAT_DUE: Final = "heartbeat"
+"""The same, if the waiter only has to keep its place."""
 
 LONGEST_NUMBER: Final = 20
 """Digits of the numbers in a message."""
@@ -189,10 +195,12 @@ def acquire(request: AcquireRequest, timeout_ms: int | None, *, must_exist: bool
     return (yield from _wait(request, mode, result, WaitDeadline(request.what, timeout_ms, began)))
 
 
-def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[LeaseState] | Reply | Unavailable]:
+def _send(
+    request: AcquireRequest, mode: str, seconds: float, lane: Lane
+) -> Flow[list[LeaseState] | Reply | Unavailable]:
     """Send the request once. Return the leases if it was granted, else the reply or the error."""
     try:
-        answer = yield request.call(mode, seconds)
+        answer = yield request.call(mode, seconds, lane)
         if answer.reply[0] == Code.HELD:
             answer = yield from _resume(request, mode, seconds, answer)
     except Unavailable as error:
@@ -203,7 +211,7 @@ def _send(request: AcquireRequest, mode: str, seconds: float) -> Flow[list[Lease
 def _resume(request: AcquireRequest, mode: str, seconds: float, answer: Answer) -> Flow[Answer]:
     """Send the request again, with the other clients of its holder that have ended."""
     request.succeed(Reply.parse(answer.reply).clients)
-    return cast("Answer", (yield request.call(mode, seconds)))
+    return cast("Answer", (yield request.call(mode, seconds, Lane.ORDINARY)))
 
 
 def _read(request: AcquireRequest, mode: str, answer: Answer) -> list[LeaseState] | Reply:
@@ -253,6 +261,7 @@ def _wait(
 ) -> Flow[list[LeaseState]]:
     """Wait until the request is granted. `result` is that of sending it the first time."""
     while True:
+        lane = Lane.WAITING
         if isinstance(result, Unavailable):
             yield from deadline.back_off(result)
             now = yield Clock()
@@ -265,7 +274,9 @@ def _wait(
             if claim:
                 claim.sharing = request.sharing
                 return [claim]
-        held = yield from _send(request, mode, deadline.call_timeout(now))
+            if message not in {HEARTBEAT_DUE, RESUBSCRIBED}:
+                lane = Lane.ORDINARY  # the call may confirm a grant
+        held = yield from _send(request, mode, deadline.call_timeout(now), lane)
         if isinstance(held, list):
             return held
         result = held
@@ -338,14 +349,18 @@ def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flo
     while True:
         seconds = min(check_at, beat_at, deadline.at) - now
         if seconds <= 0:
-            return NO_MESSAGE
+            return NO_MESSAGE if now >= check_at else HEARTBEAT_DUE
         try:
-            message = yield Block(request.lists, seconds, deadline.call_timeout(now))
+            message = yield Block(
+                request.objects[0].namespace, request.request, request.lists, seconds, deadline.call_timeout(now)
+            )
         except Unavailable as error:
             yield from deadline.back_off(error)
             return NO_MESSAGE
         now = yield Clock()
-        if message is None:
+        if message == KEPT:
+            beat_at = now + durations.HEARTBEAT / 1000
+        if message in {None, KEPT}:
             continue
         word, _, rest = message.partition(" ")
         if word == "deleted":
@@ -358,9 +373,14 @@ def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flo
             reraise_interruption(error)
             return NO_MESSAGE
         if word == "arm":
-            if reply.position > 1:  # a waiter ahead may have replaced the holder
-                reply = reply._replace(position=1, held_by="")
+            reply = _at_head(reply)
             yield from deadline.report(reply.describe())
+
+
+def _at_head(reply: Reply) -> Reply:
+    if reply.position > 1:  # a waiter ahead may have replaced the holder
+        return reply._replace(position=1, held_by="")
+    return reply
 
 
 def _moment(now: float, ms: int) -> float:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from konductor_core.errors import Denied, InvalidInput, NotFound, WaitTimeout
 from konductor_core.flows.protocol.records import to_record, to_words
-from konductor_core.flows.protocol.steps import REPORTED, Call
+from konductor_core.flows.protocol.steps import REPORTED, Call, Lane
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.storage import keys
 from konductor_core.storage.functions import FUNCTIONS
@@ -126,14 +126,16 @@ class AcquireRequest:
         ended = [client for client in clients.split("\n") if self.sharing and self.sharing.gives_way(client)]
         self._tail += ("ended", "\n".join(ended))
 
-    def call(self, mode: str, seconds: float = math.inf) -> Call:
+    def call(self, mode: str, seconds: float = math.inf, lane: Lane = Lane.JOINING) -> Call:
         """Return the call that queues, sends a heartbeat, or confirms a grant. `mode` is try, wait or must-exist."""
-        return Call(ACQUIRE, self.key, (*self.head, mode, *self._tail), REPORTED, seconds)
+        return Call(ACQUIRE, self.key, (*self.head, mode, *self._tail), REPORTED, seconds, lane)
 
     def cancel(self, reason: str) -> Call:
         """Return the call that leaves every queue and releases what was granted."""
         member = ("member", self.member) if self.client else ()
-        return Call(CANCEL, self.key, (*self.head, reason, *self._others, *member), seconds=CLEANUP_TIMEOUT)
+        return Call(
+            CANCEL, self.key, (*self.head, reason, *self._others, *member), seconds=CLEANUP_TIMEOUT, lane=Lane.LEAVING
+        )
 
     def undo(self, error: BaseException) -> Call | None:
         """Return the call that cancels the request after an exception, unless Redis has refused the request."""

@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Generator
+from enum import IntEnum
 from typing import Any, Final, TypeAlias, TypeVar
 
 __all__ = [
     "BEHIND_SENTINELS",
     "CONFIGURED",
+    "KEPT",
     "NO_FAILOVER",
     "RESUBSCRIBED",
     "Answer",
@@ -22,6 +24,7 @@ __all__ = [
     "Clock",
     "Command",
     "Flow",
+    "Lane",
     "Listen",
     "Notify",
     "Progress",
@@ -37,7 +40,9 @@ __all__ = [
 ]
 
 RESUBSCRIBED: Final = "\x00resubscribed"
-"""The result of `Listen` after a reconnect: messages may have been missed."""
+"""The result of `Listen` or `Block` after a reconnect: messages may have been missed."""
+KEPT: Final = "\x00kept"
+"""The result of `Block` after the driver has sent the waiter's heartbeat."""
 
 Words: TypeAlias = tuple[str | int, ...]
 """A command with its arguments."""
@@ -68,6 +73,20 @@ NO_FAILOVER: Final = -1.0
 """As the `seconds` of a call: the client's call timeout, also behind Sentinels, where other calls await a failover."""
 
 
+class Lane(IntEnum):
+    """Where a call queues in a busy client. Calls that come by the thousand have lanes of their own."""
+
+    ORDINARY = 0
+    JOINING = 1
+    """The first call of an acquire."""
+    WAITING = 2
+    """An acquire that is repeated although no message has asked for that."""
+    LEAVING = 3
+    """The cancellation of an acquire."""
+    LISTENER = 4
+    """A call for all waiters that share connections."""
+
+
 class Answer:
     """The reply of a function. `acks` replicas have acknowledged the call, of the `replicas` that had to.
 
@@ -91,11 +110,18 @@ class Call:
     function may still run then.
     """
 
-    __slots__ = ("args", "function", "key", "replicas", "seconds")
+    __slots__ = ("args", "function", "key", "lane", "replicas", "seconds")
 
-    def __init__(
-        self, function: str, key: str, args: tuple[str | int, ...], replicas: int = 0, seconds: float = math.inf
+    def __init__(  # noqa: PLR0917 - a keyword is slower
+        self,
+        function: str,
+        key: str,
+        args: tuple[str | int, ...],
+        replicas: int = 0,
+        seconds: float = math.inf,
+        lane: Lane = Lane.ORDINARY,
     ) -> None:
+        self.lane = lane
         self.function = function
         self.key = key
         self.args = args
@@ -119,6 +145,7 @@ class Command:
     __slots__ = ("args", "seconds")
 
     only_reads = True
+    lane = Lane.ORDINARY
 
     def __init__(self, args: Words, seconds: float = math.inf) -> None:
         self.args = args
@@ -150,12 +177,17 @@ class Undo:
 class Block:
     """Pop the first list that has text, waiting up to `seconds`: text, or None. The same lists may be blocked on again.
 
+    The first list is that of the `request`, and any waiter of an object may pop the others.
     Here and below, opening a connection for it may take `connect_timeout` seconds.
     """
 
-    __slots__ = ("connect_timeout", "keys", "seconds")
+    __slots__ = ("connect_timeout", "keys", "namespace", "request", "seconds")
 
-    def __init__(self, keys: tuple[str, ...], seconds: float, connect_timeout: float = math.inf) -> None:
+    def __init__(
+        self, namespace: str, request: str, keys: tuple[str, ...], seconds: float, connect_timeout: float = math.inf
+    ) -> None:
+        self.namespace = namespace
+        self.request = request
         self.keys = keys
         self.seconds = seconds
         self.connect_timeout = connect_timeout

@@ -1,0 +1,373 @@
+"""Shared connections for the waits for permits, once a client has too many waits to give each a connection.
+
+A listener serves one namespace, since one command may name only keys of one slot. It divides its waiters into groups,
+and blocks on all lists of a group with one BLPOP. It also subscribes to a channel, which shows Redis that they live.
+
+Only the listener's own threads or tasks use its connections, so a waiter that is interrupted disturbs no other one.
+Any failure ends the whole listener. Its waiters then repeat their acquires, which make up for lost messages.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import OrderedDict, deque
+from contextlib import suppress
+from functools import partial
+from math import inf
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+from weakref import WeakSet
+
+import redis
+from redis.exceptions import RedisError, ResponseError
+
+from konductor_core.drivers.failures import is_full
+from konductor_core.drivers.tasks.runtime import AsyncFlag
+from konductor_core.drivers.topology.pools import ASK_INTERVAL, SERVER_GRACE
+from konductor_core.errors import KonductorError
+from konductor_core.flows.acquisition.listeners import listen_call, stay_call
+from konductor_core.flows.protocol.steps import KEPT, RESUBSCRIBED
+from konductor_core.storage import keys
+from konductor_core.values import durations
+from konductor_core.values.clock import boottime
+from konductor_core.values.process import new_request_id
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from konductor_core.drivers._async.pool import AsyncConnectionPool
+    from konductor_core.drivers.tasks.connection import AsyncConnection
+    from konductor_core.flows.protocol.steps import Block, Call
+
+__all__ = ["AsyncListeners", "AsyncMailbox"]
+
+T = TypeVar("T")
+
+OWN_CONNECTIONS: Final = 16
+"""Waits at one server that have a connection each. That is the fastest way to a grant."""
+MOST_GROUPS: Final = 28
+GROWTH: Final = 8
+"""n groups serve up to `GROWTH` * n * n waiters. Small groups are faster, since each message costs a whole BLPOP."""
+FRONT_GROUPS: Final = 4
+FRONT_SIZE: Final = 8
+FRONTS_FROM: Final = 200
+"""With so many waiters, the oldest move to further groups that stay small. In a long queue they get all messages."""
+JOINING_AT_ONCE: Final = 100
+STAYING_AT_ONCE: Final = 250
+"""Requests in one call."""
+STAY_AFTER: Final = 0.6
+"""The part of a heartbeat's interval after which the listener sends it, so that it comes before the waiters' own."""
+LINGER: Final = 1.0
+"""Seconds between the checks whether a listener still has waiters."""
+
+
+class AsyncListeners:
+    """Decides which waits at one server get a connection of their own, and has the listeners for the others."""
+
+    def __init__(self, pool: AsyncConnectionPool) -> None:
+        self.pool = pool
+        self.owners: WeakSet[object] = WeakSet()
+        """The waits with a connection of their own. One that an exception has taken from its flow drops out."""
+        self._listeners: dict[str, _Listener] = {}
+        self._has_warned = False
+
+    def admit_owner(self, wait: object) -> bool:
+        """Add a wait to the `owners` if there is room; return whether there was."""
+        self.owners.add(wait)  # before counting, or several threads would take the last place
+        if len(self.owners) <= OWN_CONNECTIONS:
+            return True
+        self.owners.discard(wait)
+        return False
+
+    def mailbox(self, step: Block, call: Callable[[Call], Any]) -> AsyncMailbox:
+        """Return a mailbox for the lists of a step. A new listener makes its calls with `call`."""
+        listener = self._listeners.get(step.namespace)
+        if listener and listener.place != self.pool.place:
+            listener.end()
+            listener = None
+        if listener is None:
+            listener = self._listeners.setdefault(step.namespace, _Listener(self, step.namespace, call))
+        return AsyncMailbox(listener, step)
+
+    def forget(self, listener: _Listener) -> None:
+        """Let the next wait begin a new listener."""
+        if self._listeners.get(listener.namespace) is listener:
+            self._listeners.pop(listener.namespace, None)
+
+    def warn_of_polling(self, reason: object) -> None:
+        """Log once that waiters cannot be notified."""
+        if not self._has_warned:
+            self._has_warned = True
+            logging.getLogger("konductor_core").warning(
+                "Redis cannot notify this client's waiters, so they poll every %g s meanwhile: %s", ASK_INTERVAL, reason
+            )
+
+    def close(self) -> None:
+        """Wake all waiters, since the client was closed."""
+        for listener in list(self._listeners.values()):
+            listener.end()
+
+
+class AsyncMailbox:
+    """The messages for one waiter, which a listener pops from the waiter's lists."""
+
+    def __init__(self, listener: _Listener, step: Block) -> None:
+        self._listener = listener
+        self.request, self.keys = step.request, step.keys
+        self.is_closed = self.is_in_front = self._has_joined = False
+        self._messages: deque[tuple[str, str]] = deque()
+        self._arrived = AsyncFlag()
+
+    async def wait(self, pool: AsyncConnectionPool, seconds: float) -> str | None:
+        """Return the next message, or None after `seconds`. `pool` leads to the server that has the lists now.
+
+        After `RESUBSCRIBED` no more messages come, and some may have been lost.
+        """
+        listener, until = self._listener, boottime() + seconds
+        self._arrived = AsyncFlag()  # before the checks, or another thread's message could come unnoticed
+        has_moved = listener.pool is not pool or listener.place != pool.place
+        if has_moved and not listener.has_ended:
+            listener.end()
+        elif not self._has_joined:
+            self._has_joined = True
+            listener.join(self)
+        if not self._messages and not listener.has_ended:
+            await self._arrived.wait(seconds)
+        if self._messages:
+            return self._messages.popleft()[1]
+        if not listener.has_ended:
+            return None
+        await AsyncFlag().wait(min(until, listener.ask_at) - boottime())
+        return RESUBSCRIBED
+
+    def deliver(self, key: str, text: str) -> None:
+        """Pass on a message from the list `key`."""
+        self._messages.append((key, text))
+        self.wake()
+        if self.is_closed:
+            self._return_messages()
+
+    def wake(self) -> None:
+        """End the present `wait`."""
+        self._arrived.set()
+
+    def close(self) -> None:
+        """Leave the listener. Doing it twice does no harm."""
+        self.is_closed = True
+        self._listener.leave(self)
+        self._return_messages()
+
+    def _return_messages(self) -> None:
+        """Put back what was meant for any waiter of an object. Otherwise nobody would look for a dead waiter."""
+        while self._messages:  # no other thread comes between this line and the next
+            key, text = self._messages.popleft()
+            if key != self.keys[0]:
+                self._listener.send(key, text)
+
+
+class _Group:
+    """Waiters that share one BLPOP. A message on the list `bell` ends that command, so that the next has new lists."""
+
+    def __init__(self, namespace: str, *, is_front: bool) -> None:
+        self.is_front = is_front
+        self.bell = keys.wake(namespace, new_request_id())
+        self.mailboxes: dict[AsyncMailbox, None] = {}
+
+    def recipients(self) -> dict[str, AsyncMailbox]:
+        """Return the mailbox for each list. An object's list goes to its newest waiter, which will stay longest."""
+        recipients = {}
+        for mailbox in list(self.mailboxes):
+            if mailbox.is_closed or (mailbox.is_in_front and not self.is_front):
+                del self.mailboxes[mailbox]
+                continue
+            for key in mailbox.keys:
+                recipients[key] = mailbox
+        return recipients
+
+
+class _Listener:
+    """Waits for the messages of many waiters. Once it `has_ended`, they ask Redis again at the moment `ask_at`."""
+
+    def __init__(self, listeners: AsyncListeners, namespace: str, call: Callable[[Call], Any]) -> None:
+        self._listeners, self.namespace, self._call = listeners, namespace, call
+        self.pool, self.place = listeners.pool, listeners.pool.place
+        self.mailboxes: dict[AsyncMailbox, None] = {}
+        self.has_ended = self._has_started = self._is_subscribed = False
+        self.ask_at, self._began = 0.0, boottime()
+        self._id = new_request_id()
+        self._groups: list[_Group] = []
+        self._fronts: list[_Group] = []
+        self._behind: OrderedDict[AsyncMailbox, None] = OrderedDict()  # those in no front group, the oldest first
+        self._connections: list[AsyncConnection] = []
+        self._joining: deque[AsyncMailbox] = deque()
+        self._unsent: deque[tuple[str, str]] = deque()
+        self._has_work = AsyncFlag()
+
+    def join(self, mailbox: AsyncMailbox) -> None:
+        """Listen for one more waiter."""
+        self.mailboxes[mailbox] = self._behind[mailbox] = None
+        self._joining.append(mailbox)
+        self._has_work.set()
+        try:
+            has_started, self._has_started = self._has_started, True
+            if not has_started:
+                self._spawn(self._serve)
+        except BaseException:  # of a signal: later waiters would join a listener that never runs
+            self.end()
+            raise
+
+    def leave(self, mailbox: AsyncMailbox) -> None:
+        """Forget a waiter. Its group drops it before the next BLPOP."""
+        self.mailboxes.pop(mailbox, None)
+        self._behind.pop(mailbox, None)
+
+    def send(self, key: str, text: str) -> None:
+        """Add a message to a list soon."""
+        self._unsent.append((key, text))
+        self._has_work.set()
+
+    def end(self) -> None:
+        """End the connections, and wake all waiters."""
+        self._listeners.forget(self)
+        self.has_ended = True
+        self._has_work.set()
+        for connection in list(self._connections):
+            connection.shut_down()
+        for mailbox in list(self.mailboxes):
+            mailbox.wake()
+
+    def _fail(self) -> None:
+        """End after a failure. If one listener after the other fails, the waiters poll instead of spinning."""
+        if not self.has_ended:
+            self.ask_at = self._began + ASK_INTERVAL
+        self.end()
+
+    def _spawn(self, work: Callable[[], Any], connection: AsyncConnection | None = None) -> None:
+        """Do `work` in the background. When it ends, so do the listener and the work's connection."""
+
+        def clean_up() -> None:
+            self._fail()
+            if connection:
+                self.pool.drop(connection)
+
+        async def run() -> None:
+            try:
+                await work()
+            except (RedisError, KonductorError) as error:
+                # The waiters' own calls report an outage, but would not show these causes.
+                if isinstance(error, RedisError) and (is_full(error) or str(error).startswith("WRONGTYPE")):
+                    self._listeners.warn_of_polling(error)
+            finally:
+                clean_up()
+
+        if connection:
+            self._connections.append(connection)
+        started: object = self.pool.background.spawn(run)
+        if started is False:
+            self._listeners.warn_of_polling("no thread can start")
+            clean_up()
+
+    async def _serve(self) -> None:
+        """Make the listener's calls, for as long as it has waiters."""
+        await self._add_group()
+        staying: deque[AsyncMailbox] = deque()
+        stayed_at = subscribe_at = boottime()
+        while not self.has_ended and (self.mailboxes or self._unsent):
+            self._has_work = AsyncFlag()
+            if not self._is_subscribed and boottime() >= subscribe_at:
+                subscribe_at = await self._subscribe()
+            if not staying and boottime() >= stayed_at + STAY_AFTER * durations.HEARTBEAT / 1000:
+                staying, stayed_at = deque(self.mailboxes.copy()), boottime()
+            if staying:
+                await self._stay(_take(staying, STAYING_AT_ONCE))
+            if self._joining or self._unsent:
+                await self._enlist(_take(self._joining, JOINING_AT_ONCE))
+            elif not staying:
+                await self._has_work.wait(LINGER)
+        self.end()
+
+    async def _enlist(self, mailboxes: list[AsyncMailbox]) -> None:
+        """Put new waiters into the smallest group, tell Redis of them, and send the unsent messages."""
+        messages = _take(self._unsent, JOINING_AT_ONCE)
+        group = min(self._groups, key=lambda group: len(group.mailboxes))
+        if mailboxes:
+            group.mailboxes.update(dict.fromkeys(mailboxes))
+            messages.append((group.bell, "look"))
+            messages += [(front.bell, "look") for front in self._fronts if not front.mailboxes]
+        requests = [mailbox.request for mailbox in mailboxes] if self._is_subscribed else []
+        await self._call(listen_call(self.namespace, self._id, requests, messages))
+        with suppress(RedisError):  # without another connection, the present groups grow instead
+            await self._grow()
+
+    async def _grow(self) -> None:
+        count = len(self._groups)
+        if len(self._fronts) < FRONT_GROUPS and len(self.mailboxes) >= FRONTS_FROM:
+            await self._add_group(is_front=True)
+        elif count < MOST_GROUPS and len(self.mailboxes) > GROWTH * count * count:
+            await self._add_group()
+
+    async def _stay(self, mailboxes: list[AsyncMailbox]) -> None:
+        """Send one heartbeat for many waiters. Those whose places it does not keep go on with their own."""
+        by_request = {mailbox.request: mailbox for mailbox in mailboxes}
+        answer = await self._call(stay_call(self.namespace, self._id, list(by_request)))
+        for request in answer.reply[2:]:
+            mailbox = by_request[request]
+            mailbox.deliver(mailbox.keys[0], KEPT)
+
+    async def _add_group(self, *, is_front: bool = False) -> None:
+        connection = await self.pool.borrow_for_listener(is_needed=not self._groups)
+        group = _Group(self.namespace, is_front=is_front)
+        groups = self._fronts if is_front else self._groups
+        groups.append(group)
+        self._spawn(partial(self._pop, connection, group), connection)
+
+    async def _pop(self, connection: AsyncConnection, group: _Group) -> None:
+        block = self.pool.options.block
+        while not self.has_ended:
+            if group.is_front:
+                self._fill(group)
+            recipients = group.recipients()
+            reply = await connection.exchange(("BLPOP", group.bell, *recipients, str(block)), block + SERVER_GRACE)
+            if reply and reply[0] != group.bell:
+                recipients[reply[0]].deliver(reply[0], str(reply[1]))
+
+    def _fill(self, front: _Group) -> None:
+        """Move the oldest waiters to a front group. Their former groups still deliver what they pop for them."""
+        with suppress(KeyError):  # no waiter is left
+            for _ in range(FRONT_SIZE - sum(not mailbox.is_closed for mailbox in front.mailboxes)):
+                mailbox, _ = self._behind.popitem(last=False)
+                front.mailboxes[mailbox] = None
+                mailbox.is_in_front = True
+
+    async def _subscribe(self) -> float:
+        """Subscribe to the listener's channel; until then, Redis judges by messages. Return when to try again."""
+        command = ("SUBSCRIBE", keys.listener(self.namespace, self._id))
+        connection = None
+        try:
+            connection = await self.pool.borrow_for_listener(is_needed=True)
+            await connection.exchange(command)
+        except BaseException as error:
+            if connection:
+                self.pool.drop(connection)
+            if isinstance(error, RedisError) and is_full(error):
+                return boottime() + ASK_INTERVAL
+            if isinstance(error, ResponseError):  # not every user may subscribe
+                return inf
+            raise
+        self._is_subscribed = True
+        self._spawn(partial(self._stay_subscribed, connection, command), connection)
+        earlier = deque(mailbox.request for mailbox in self.mailboxes.copy())
+        while earlier:
+            await self._call(listen_call(self.namespace, self._id, _take(earlier, JOINING_AT_ONCE), ()))
+        return inf
+
+    async def _stay_subscribed(self, connection: AsyncConnection, command: tuple[str, str]) -> None:
+        while not self.has_ended:
+            try:
+                await connection.read(self.pool.options.block)  # the functions only count who gets their message
+            except redis.TimeoutError:
+                await connection.exchange(command, SERVER_GRACE)  # a firewall may have dropped the connection
+
+
+def _take(queue: deque[T], most: int) -> list[T]:
+    """Remove and return the first items of a queue, from which no other thread takes any."""
+    return [queue.popleft() for _ in range(min(most, len(queue)))]

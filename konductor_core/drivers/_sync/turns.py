@@ -1,0 +1,75 @@
+# Made from konductor_core/drivers/_async/turns.py by `make generate`: edit that file.
+"""Limit the concurrent calls to one server. It runs one function at a time, so more would only open connections.
+
+Further calls queue, each in its lane, and the lanes take turns. A renewal thus never waits for thousands of acquires.
+Threads take no lock here, because a signal handler may raise an exception or make a call at any line.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from itertools import cycle
+
+from konductor_core.drivers.failures import no_answer
+from konductor_core.drivers.threads.runtime import CALLS_AT_ONCE, Flag
+from konductor_core.flows.protocol.steps import Lane
+from konductor_core.values.clock import boottime
+
+__all__ = ["Turns"]
+
+
+class Turns:
+    """The turns of calls to a server that has answered last at `answered_at`. A `ticket` is any new object."""
+
+    answered_at = 0.0
+
+    def __init__(self) -> None:
+        self.running: dict[object, float] = {}
+        """The deadline of each call that has its turn."""
+        self._queued: dict[object, tuple[Flag, float]] = {}  # what wakes a call, and the seconds that it may take
+        self._lanes: list[deque[object]] = [deque() for _ in Lane]
+        self._rotation = cycle(self._lanes)
+
+    def enter(self, ticket: object, lane: Lane, until: float) -> float:
+        """Wait for a turn, and return the call's deadline. That moves on for as long as the server answers others.
+
+        Call `leave` afterwards, also if this raises redis-py's `TimeoutError`.
+        """
+        if not self._queued and len(self.running) < CALLS_AT_ONCE:
+            self.running[ticket] = until
+            return until
+        admitted, allowed = Flag(), until - boottime()
+        self._queued[ticket] = admitted, allowed
+        while (left := max(until, self.answered_at + allowed) - boottime()) > 0:
+            self._lanes[lane].append(ticket)  # each time, since a signal's exception in `_admit` may have lost it
+            self._forget_overdue()
+            self._admit()
+            if admitted.wait(left) or ticket not in self._queued:
+                return max(until, self.answered_at + allowed)
+        raise no_answer()
+
+    def leave(self, ticket: object) -> None:
+        """End a call's turn, or its wait for one."""
+        if self._queued:
+            self._queued.pop(ticket, None)
+        self.running.pop(ticket, None)
+        if self._queued:
+            self._admit()
+
+    def _admit(self) -> None:
+        while len(self.running) < CALLS_AT_ONCE and any(self._lanes):
+            lane = next(self._rotation)
+            if not lane:  # neither a signal nor another thread comes between this line and `popleft`
+                continue
+            ticket = lane.popleft()
+            if queued := self._queued.pop(ticket, None):
+                admitted, allowed = queued
+                self.running[ticket] = boottime() + allowed
+                admitted.set()
+
+    def _forget_overdue(self) -> None:
+        """Free the turns of calls that must have ended. A signal's exception may have skipped their `leave`."""
+        now = boottime()
+        for ticket, until in self.running.copy().items():
+            if until < now:
+                self.running.pop(ticket, None)

@@ -1,0 +1,55 @@
+"""The turns of concurrent calls."""
+
+import asyncio
+from math import inf
+
+import pytest
+import redis
+
+from konductor_core.drivers._async.turns import AsyncTurns
+from konductor_core.drivers._sync.turns import Turns
+from konductor_core.drivers.tasks import runtime as tasks
+from konductor_core.drivers.threads import runtime as threads
+from konductor_core.flows.protocol.steps import Lane
+from konductor_core.values.clock import boottime
+
+
+@pytest.mark.parametrize("crowded", [Lane.JOINING, Lane.WAITING, Lane.LEAVING])
+def test_a_renewal_passes_a_crowded_lane_which_keeps_its_order(crowded):
+    turns, order = AsyncTurns(), []
+
+    async def call(name, lane):
+        await turns.enter(name, lane, inf)
+        order.append(name)
+        assert len(turns.running) <= tasks.CALLS_AT_ONCE
+        await asyncio.sleep(0)
+        turns.leave(name)
+
+    async def main():
+        await asyncio.gather(*(call(number, crowded) for number in range(100)), call("renewal", Lane.ORDINARY))
+
+    asyncio.run(main())
+    assert order.index("renewal") <= tasks.CALLS_AT_ONCE + 1
+    assert [name for name in order if name != "renewal"] == list(range(100))
+
+
+def taken(until):
+    turns = Turns()
+    for number in range(threads.CALLS_AT_ONCE):
+        turns.enter(number, Lane.ORDINARY, until)
+    return turns
+
+
+def test_a_call_that_has_given_up_gets_no_turn():
+    turns = taken(inf)
+    with pytest.raises(redis.TimeoutError):
+        turns.enter("late", Lane.ORDINARY, boottime() + 0.01)
+    turns.leave("late")
+    turns.leave(0)
+    assert "late" not in turns.running
+
+
+def test_turns_that_were_never_left_end_with_their_deadlines():
+    turns = taken(boottime() - 1)
+    turns.enter("next", Lane.ORDINARY, boottime() + 30)
+    assert list(turns.running) == ["next"]
