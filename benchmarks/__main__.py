@@ -25,6 +25,7 @@ NAMES: Final = (
     "commands",
     "expiry",
     "dead_waiters",
+    "many_waiters",
     "barrier",
     "memory",
     "startup",
