@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from itertools import cycle
+from typing import Final
 
 from konductor_core.drivers.failures import no_answer
 from konductor_core.drivers.tasks.runtime import CALLS_AT_ONCE, AsyncFlag
@@ -15,6 +16,11 @@ from konductor_core.flows.protocol.steps import Lane
 from konductor_core.values.clock import boottime
 
 __all__ = ["AsyncTurns"]
+
+PUNCTUAL: Final = 1000
+SLACK: Final = 0.05
+"""So many calls of a lane give up exactly at their deadlines. Each further one checks `SLACK` seconds later, unless its
+turn comes first: tens of thousands of timers would leave the process no time for the calls themselves."""
 
 
 class AsyncTurns:
@@ -28,6 +34,7 @@ class AsyncTurns:
         self._queued: dict[object, tuple[AsyncFlag, float]] = {}  # what wakes a call, and the seconds that it may take
         self._lanes: list[deque[object]] = [deque() for _ in Lane]
         self._rotation = cycle(self._lanes)
+        self._scout: object = None
 
     async def enter(self, ticket: object, lane: Lane, until: float) -> float:
         """Wait for a turn, and return the call's deadline. That moves on for as long as the server answers others.
@@ -39,13 +46,20 @@ class AsyncTurns:
             return until
         admitted, allowed = AsyncFlag(), until - boottime()
         self._queued[ticket] = admitted, allowed
+        slack = SLACK * max(0, len(self._lanes[lane]) - PUNCTUAL)
         while (left := max(until, self.answered_at + allowed) - boottime()) > 0:
             self._lanes[lane].append(ticket)  # each time, since a signal's exception in `_admit` may have lost it
             self._forget_overdue()
             self._admit()
-            if await admitted.wait(left) or ticket not in self._queued:
-                return max(until, self.answered_at + allowed)
-        raise no_answer()
+            if await admitted.wait(left + slack) or ticket not in self._queued:
+                break
+        until = max(until, self.answered_at + allowed)
+        if slack and ticket in self.running and self._scout not in self.running:
+            # In a long lane, all calls may be out of time at their turn. One still tries, or none would ever succeed.
+            self._scout, until = ticket, boottime() + allowed
+        if ticket in self._queued or until <= boottime():
+            raise no_answer()
+        return until
 
     def leave(self, ticket: object) -> None:
         """End a call's turn, or its wait for one."""

@@ -33,6 +33,27 @@ def test_a_renewal_passes_a_crowded_lane_which_keeps_its_order(crowded):
     assert [name for name in order if name != "renewal"] == list(range(100))
 
 
+def test_a_long_lane_recovers_after_all_its_calls_have_run_out_of_time(monkeypatch):
+    turns, now = AsyncTurns(), [0]
+    monkeypatch.setattr("konductor_core.drivers._async.turns.boottime", lambda: now[0])
+
+    async def call(number):
+        try:
+            until = await turns.enter(number, Lane.JOINING, 100)
+            await asyncio.sleep(0)
+            now[0] = 200  # the event loop was busy for so long
+            if until > now[0]:
+                turns.answered_at = now[0]
+            return until > now[0]
+        finally:
+            turns.leave(number)
+
+    async def main():
+        return await asyncio.gather(*(call(number) for number in range(1200)), return_exceptions=True)
+
+    assert asyncio.run(main())[-100:] == [True] * 100
+
+
 def taken(until):
     turns = Turns()
     for number in range(threads.CALLS_AT_ONCE):
