@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from benchmarks.crew import Crew
 from benchmarks.figures import Line, at_most, line, median, ratios
-from benchmarks.harness import NAMESPACE, Place, plain, quiet, settle
+from benchmarks.harness import NAMESPACE, Place, plain, quiet, serving, settle
 from benchmarks.peers import LOCK, python_redis_lock
 from konductor_core import AsyncKonductor, Konductor
 
@@ -185,8 +185,11 @@ def run(place: Place) -> list[Line]:
     """Let the contenders take turns, each with one waiter and with a hundred."""
     found: dict[tuple[str, int], list[float]] = {}
     with ExitStack() as stack:
+        # These waiters share connections, so they get a server on which the blocked clients need not be counted.
+        sharing, other = {(OURS, MANY), (RENEWED, MANY)}, stack.enter_context(serving(place.options))
+        urls = dict.fromkeys(sharing, other.url)
         chains = {
-            (name, count): Chain(kind, place.url, f"{kind.__name__.lower()}-{count}", count)
+            (name, count): Chain(kind, urls.get((name, count), place.url), f"{kind.__name__.lower()}-{count}", count)
             for name, kind in SIDES.items()
             for count in (1, MANY)
         }
@@ -194,14 +197,21 @@ def run(place: Place) -> list[Line]:
             stack.enter_context(chain.crew)
         for chain in chains.values():
             chain.begin()
-        client = place.client()
-        waiting = sum(chain.count for chain in chains.values())
+        client, other_client = place.client(), other.client()
+        blocked = sum(chain.count for key, chain in chains.items() if key not in sharing)
+        settle(lambda: len(other_client.keys("*:queue")) == len(sharing))
+        queues = other_client.keys("*:queue")
+
+        def all_wait() -> bool:
+            are_queued = all(other_client.zcard(queue) == MANY for queue in queues)
+            return are_queued and client.info("clients")["blocked_clients"] == blocked
+
         with quiet():
             for number in range(place.options.rounds(40, 10) + 1):
                 for key, chain in chains.items():
                     times = []
                     for _ in range(15):
-                        settle(lambda: client.info("clients")["blocked_clients"] == waiting)
+                        settle(all_wait)
                         sleep(PAUSE)
                         times.append(chain.hand_over())
                     if number:
