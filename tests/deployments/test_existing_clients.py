@@ -112,7 +112,7 @@ def test_waits_take_nothing_from_the_pool_and_closing_leaves_the_client_as_it_wa
             mutex.define()
             with mutex:
                 waits = [threads.submit(lambda: mutex.lock(timeout=60).release()) for _ in range(120)]
-                until(lambda: client.info("clients")["blocked_clients"] == 120, "all wait")
+                until(lambda: mutex.status().waiting == 120, "all wait")
             assert {each.result() for each in waits} == {"released"}
         assert (client.client_id(), pool.connection_kwargs) == (own, arguments)
 

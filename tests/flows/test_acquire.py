@@ -22,6 +22,7 @@ from konductor_core.flows.acquisition.requests import ACQUIRE
 from konductor_core.flows.protocol.records import to_words
 from konductor_core.flows.protocol.steps import (
     CONFIGURED,
+    HEARTBEAT_DUE,
     KEPT,
     REPORTED,
     RESUBSCRIBED,
@@ -192,9 +193,14 @@ def test_a_waiter_sends_a_heartbeat_every_25_seconds() -> None:
 
 
 def test_a_heartbeat_of_the_driver_replaces_that_of_the_waiter() -> None:
-    stage = waiting()
-    stage.answer(KEPT, after=15)
-    assert stage.at(Block).seconds == pytest.approx(25)
+    assert not waiting().at(Block).is_far_back
+    stage = Stage(acquire(a_request(), 600 * SECOND))
+    queued(stage, position=1001)
+    assert stage.at(Block).is_far_back
+    stage.answer(KEPT)
+    assert (stage.at(Block).seconds, stage.at(Block).is_far_back) == (pytest.approx(600), False)
+    stage.answer(HEARTBEAT_DUE)
+    assert stage.at(Call).lane is Lane.WAITING
 
 
 @pytest.mark.parametrize(

@@ -258,8 +258,8 @@ def test_the_listener_keeps_the_places_of_waiters_far_back(server, client, k, ru
         requests = client.keys(keys.request(NAMESPACE, "*"))
         for request in requests:
             client.persist(request)
-        monkeypatch.setattr(runtime.listeners, "STAY_AFTER", 1e-6)
-        until(lambda: sum(client.pttl(request) > 0 for request in requests) == 2, "all but one have a new TTL")
+        monkeypatch.setattr(runtime.listeners, "STAY_AFTER", 1e-4)
+        until(lambda: all(client.pttl(request) > 0 for request in requests), "all have a new TTL")
 
 
 def test_a_probe_of_a_busy_client_waits_for_a_connection_instead_of_leaving_the_server(server, k, monkeypatch):

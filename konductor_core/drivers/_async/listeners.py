@@ -25,7 +25,7 @@ from konductor_core.drivers.tasks.runtime import AsyncFlag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, SERVER_GRACE
 from konductor_core.errors import KonductorError
 from konductor_core.flows.acquisition.listeners import listen_call, stay_call
-from konductor_core.flows.protocol.steps import KEPT, RESUBSCRIBED
+from konductor_core.flows.protocol.steps import HEARTBEAT_DUE, RESUBSCRIBED
 from konductor_core.storage import keys
 from konductor_core.values import durations
 from konductor_core.values.clock import boottime
@@ -52,10 +52,10 @@ FRONT_SIZE: Final = 8
 FRONTS_FROM: Final = 200
 """With so many waiters, the oldest move to further groups that stay small. In a long queue they get all messages."""
 JOINING_AT_ONCE: Final = 100
-STAYING_AT_ONCE: Final = 250
+STAYING_AT_ONCE: Final = 1000
 """Requests in one call."""
 STAY_AFTER: Final = 0.6
-"""The part of a heartbeat's interval after which the listener sends it, so that it comes before the waiters' own."""
+"""The part of a heartbeat's interval after which the listener sends the next. The rest is for a busy process."""
 LINGER: Final = 1.0
 """Seconds between the checks whether a listener still has waiters."""
 
@@ -114,6 +114,8 @@ class AsyncMailbox:
         self._listener = listener
         self.request, self.keys = step.request, step.keys
         self.is_closed = self.is_in_front = self._has_joined = False
+        self.is_kept = False
+        """True while the waiter relies on the listener for its heartbeats."""
         self._messages: deque[tuple[str, str]] = deque()
         self._arrived = AsyncFlag()
 
@@ -276,7 +278,8 @@ class _Listener:
             if not self._is_subscribed and boottime() >= subscribe_at:
                 subscribe_at = await self._subscribe()
             if not staying and boottime() >= stayed_at + STAY_AFTER * durations.HEARTBEAT / 1000:
-                staying, stayed_at = deque(self.mailboxes.copy()), boottime()
+                staying.extend(mailbox for mailbox in self.mailboxes.copy() if mailbox.is_kept)
+                stayed_at = boottime()
             if staying:
                 await self._stay(_take(staying, STAYING_AT_ONCE))
             if self._joining or self._unsent:
@@ -307,11 +310,12 @@ class _Listener:
 
     async def _stay(self, mailboxes: list[AsyncMailbox]) -> None:
         """Send one heartbeat for many waiters. Those whose places it does not keep go on with their own."""
-        by_request = {mailbox.request: mailbox for mailbox in mailboxes}
-        answer = await self._call(stay_call(self.namespace, self._id, list(by_request)))
-        for request in answer.reply[2:]:
-            mailbox = by_request[request]
-            mailbox.deliver(mailbox.keys[0], KEPT)
+        answer = await self._call(stay_call(self.namespace, self._id, [mailbox.request for mailbox in mailboxes]))
+        kept = set(answer.reply[2:])
+        for mailbox in mailboxes:
+            if mailbox.request not in kept:
+                mailbox.is_kept = False
+                mailbox.deliver(mailbox.keys[0], HEARTBEAT_DUE)
 
     async def _add_group(self, *, is_front: bool = False) -> None:
         connection = await self.pool.borrow_for_listener(is_needed=not self._groups)

@@ -19,7 +19,17 @@ from konductor_core.drivers.failures import is_demoted, is_full, is_moving
 from konductor_core.drivers.threads.connection import Connection
 from konductor_core.drivers.threads.runtime import Flag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, PROBE_INTERVAL, SERVER_GRACE, Borrowed
-from konductor_core.flows.protocol.steps import RESUBSCRIBED, Answer, Block, Listen, Receive, Send, Sleep, Subscribe
+from konductor_core.flows.protocol.steps import (
+    KEPT,
+    RESUBSCRIBED,
+    Answer,
+    Block,
+    Listen,
+    Receive,
+    Send,
+    Sleep,
+    Subscribe,
+)
 from konductor_core.flows.protocol.waiting import MIN_CALL_TIMEOUT
 from konductor_core.values.clock import LOOK, boottime
 from konductor_core.values.interruptions import reraise_interruption, tolerate
@@ -143,6 +153,9 @@ class Session:
                     raise
                 self.close()
             self._mailbox = server.listeners.mailbox(step, self._call)
+        if step.is_far_back:
+            self._mailbox.is_kept = True
+            return KEPT
         message = self._mailbox.wait(server.pool, step.seconds)
         if message == RESUBSCRIBED:
             self.close()

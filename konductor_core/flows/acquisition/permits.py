@@ -27,6 +27,7 @@ from konductor_core.flows.protocol.records import to_record
 from konductor_core.flows.protocol.steps import (
     BEHIND_SENTINELS,
     CONFIGURED,
+    HEARTBEAT_DUE,
     KEPT,
     NO_FAILOVER,
     RESUBSCRIBED,
@@ -87,8 +88,8 @@ have noted the first time, and treat a waiter that misses it as dead."""
 NO_MESSAGE: Final = "look"
 """Stands for a message when a waiter asks again by itself."""
 
-HEARTBEAT_DUE: Final = "heartbeat"
-"""The same, if the waiter only has to keep its place."""
+FAR_BACK: Final = 1000
+"""With so many waiters ahead, a place can be kept by `permit_stay`, which has the same number."""
 
 LONGEST_NUMBER: Final = 20
 """Digits of the numbers in a message."""
@@ -346,20 +347,26 @@ def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flo
     now = yield Clock()
     check_at = _moment(now, reply.next_change_ms)
     beat_at = now + durations.HEARTBEAT / 1000
+    is_far_back = reply.position > FAR_BACK and len(request.objects) == 1
     while True:
         seconds = min(check_at, beat_at, deadline.at) - now
         if seconds <= 0:
             return NO_MESSAGE if now >= check_at else HEARTBEAT_DUE
         try:
             message = yield Block(
-                request.objects[0].namespace, request.request, request.lists, seconds, deadline.call_timeout(now)
+                request.objects[0].namespace,
+                request.request,
+                request.lists,
+                seconds,
+                deadline.call_timeout(now),
+                is_far_back=is_far_back,
             )
         except Unavailable as error:
             yield from deadline.back_off(error)
             return NO_MESSAGE
         now = yield Clock()
         if message == KEPT:
-            beat_at = now + durations.HEARTBEAT / 1000
+            beat_at, is_far_back = math.inf, False
         if message in {None, KEPT}:
             continue
         word, _, rest = message.partition(" ")

@@ -15,6 +15,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 __all__ = [
     "BEHIND_SENTINELS",
     "CONFIGURED",
+    "HEARTBEAT_DUE",
     "KEPT",
     "NO_FAILOVER",
     "RESUBSCRIBED",
@@ -42,7 +43,9 @@ __all__ = [
 RESUBSCRIBED: Final = "\x00resubscribed"
 """The result of `Listen` or `Block` after a reconnect: messages may have been missed."""
 KEPT: Final = "\x00kept"
-"""The result of `Block` after the driver has sent the waiter's heartbeat."""
+"""The result of `Block` if the driver sends the waiter's heartbeats from now on."""
+HEARTBEAT_DUE: Final = "\x00heartbeat"
+"""The result of `Block` when the waiter must send a heartbeat by itself again."""
 
 Words: TypeAlias = tuple[str | int, ...]
 """A command with its arguments."""
@@ -177,15 +180,24 @@ class Undo:
 class Block:
     """Pop the first list that has text, waiting up to `seconds`: text, or None. The same lists may be blocked on again.
 
-    The first list is that of the `request`, and any waiter of an object may pop the others.
+    The first list is that of the `request`, and any waiter of an object may pop the others. For a waiter that
+    `is_far_back` in its queue, the result may be `KEPT`.
     Here and below, opening a connection for it may take `connect_timeout` seconds.
     """
 
-    __slots__ = ("connect_timeout", "keys", "namespace", "request", "seconds")
+    __slots__ = ("connect_timeout", "is_far_back", "keys", "namespace", "request", "seconds")
 
     def __init__(
-        self, namespace: str, request: str, keys: tuple[str, ...], seconds: float, connect_timeout: float = math.inf
+        self,
+        namespace: str,
+        request: str,
+        keys: tuple[str, ...],
+        seconds: float,
+        connect_timeout: float = math.inf,
+        *,
+        is_far_back: bool = False,
     ) -> None:
+        self.is_far_back = is_far_back
         self.namespace = namespace
         self.request = request
         self.keys = keys
