@@ -25,7 +25,7 @@ from konductor_core.drivers.tasks.runtime import AsyncFlag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, SERVER_GRACE
 from konductor_core.errors import KonductorError
 from konductor_core.flows.acquisition.listeners import listen_call, stay_call
-from konductor_core.flows.protocol.steps import HEARTBEAT_DUE, RESUBSCRIBED
+from konductor_core.flows.protocol.steps import HEARTBEAT_DUE, RESUBSCRIBED, Lane
 from konductor_core.storage import keys
 from konductor_core.values import durations
 from konductor_core.values.clock import boottime
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from konductor_core.drivers._async.pool import AsyncConnectionPool
+    from konductor_core.drivers._async.turns import AsyncTurns
     from konductor_core.drivers.tasks.connection import AsyncConnection
     from konductor_core.flows.protocol.steps import Block, Call
 
@@ -63,8 +64,8 @@ LINGER: Final = 1.0
 class AsyncListeners:
     """Decides which waits at one server get a connection of their own, and has the listeners for the others."""
 
-    def __init__(self, pool: AsyncConnectionPool) -> None:
-        self.pool = pool
+    def __init__(self, pool: AsyncConnectionPool, turns: AsyncTurns) -> None:
+        self.pool, self.turns = pool, turns
         self.owners: WeakSet[object] = WeakSet()
         """The waits with a connection of their own. One that an exception has taken from its flow drops out."""
         self._listeners: dict[str, _Listener] = {}
@@ -116,6 +117,7 @@ class AsyncMailbox:
         self.is_closed = self.is_in_front = self._has_joined = False
         self.is_kept = False
         """True while the waiter relies on the listener for its heartbeats."""
+        self._call: Call | None = None
         self._messages: deque[tuple[str, str]] = deque()
         self._arrived = AsyncFlag()
 
@@ -141,10 +143,19 @@ class AsyncMailbox:
         await AsyncFlag().wait(min(until, listener.ask_at) - boottime())
         return RESUBSCRIBED
 
+    def note_call(self, call: Call) -> None:
+        """Note the waiter's next call. A message speeds it up, or a grant could lapse behind many heartbeats."""
+        self._call, self.is_kept = call, False
+        if self._messages:
+            call.lane = Lane.ORDINARY
+
     def deliver(self, key: str, text: str) -> None:
         """Pass on a message from the list `key`."""
         self._messages.append((key, text))
         self.wake()
+        if call := self._call:
+            call.lane = Lane.ORDINARY
+            self._listener.turns.hurry(call)
         if self.is_closed:
             self._return_messages()
 
@@ -191,7 +202,7 @@ class _Listener:
 
     def __init__(self, listeners: AsyncListeners, namespace: str, call: Callable[[Call], Any]) -> None:
         self._listeners, self.namespace, self._call = listeners, namespace, call
-        self.pool, self.place = listeners.pool, listeners.pool.place
+        self.pool, self.place, self.turns = listeners.pool, listeners.pool.place, listeners.turns
         self.mailboxes: dict[AsyncMailbox, None] = {}
         self.has_ended = self._has_started = self._is_subscribed = False
         self.ask_at, self._began = 0.0, boottime()

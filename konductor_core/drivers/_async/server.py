@@ -31,13 +31,14 @@ class AsyncServer:
     def __init__(self, pool: AsyncConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = AsyncSubscriptions(pool)
-        self.listeners = AsyncListeners(pool)
         self._calls = AsyncTurns()
+        self.listeners = AsyncListeners(pool, self._calls)
         self._probed = boottime()
 
     async def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
         """Run a step. If the caller `has_retry`, an idle connection that is dead does not use up its time."""
-        pool, ticket = self.pool, object()
+        pool = self.pool
+        ticket = step if type(step) is Call else object()  # callers may share a command
         try:
             until = await self._calls.enter(ticket, step.lane, until)
             if connection := pool.borrow_idle():

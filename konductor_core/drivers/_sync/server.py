@@ -32,13 +32,14 @@ class Server:
     def __init__(self, pool: ConnectionPool) -> None:
         self.pool = pool
         self.subscriptions = Subscriptions(pool)
-        self.listeners = Listeners(pool)
         self._calls = Turns()
+        self.listeners = Listeners(pool, self._calls)
         self._probed = boottime()
 
     def perform(self, step: Call | Command, until: float = inf, *, has_retry: bool = False) -> Answer:
         """Run a step. If the caller `has_retry`, an idle connection that is dead does not use up its time."""
-        pool, ticket = self.pool, object()
+        pool = self.pool
+        ticket = step if type(step) is Call else object()  # callers may share a command
         try:
             until = self._calls.enter(ticket, step.lane, until)
             if connection := pool.borrow_idle():

@@ -25,7 +25,7 @@ turn comes first: tens of thousands of timers would leave the process no time fo
 
 
 class Turns:
-    """The turns of calls to a server that has answered last at `answered_at`. A `ticket` is any new object."""
+    """The turns of calls to a server that has answered last at `answered_at`. A `ticket` stands for one call."""
 
     answered_at = 0.0
 
@@ -69,6 +69,11 @@ class Turns:
         self.running.pop(ticket, None)
         if self._queued:
             self._admit()
+
+    def hurry(self, ticket: object) -> None:
+        """Let a call that is queued in another lane also stand in the ordinary one."""
+        if ticket in self._queued:
+            self._lanes[Lane.ORDINARY].append(ticket)
 
     def _admit(self) -> None:
         while len(self.running) < CALLS_AT_ONCE and any(self._lanes):

@@ -24,6 +24,7 @@ from konductor_core.flows.protocol.steps import (
     RESUBSCRIBED,
     Answer,
     Block,
+    Lane,
     Listen,
     Receive,
     Send,
@@ -103,6 +104,10 @@ class Session:
     def call(self, step: Call) -> Answer | None:
         """Make a call on the connection of the subscription if that carries calls. Else, or if that fails, None."""
         held = self._held
+        if self._mailbox:
+            self._mailbox.note_call(step)
+        elif isinstance(held, _Blocker):
+            step.lane = Lane.ORDINARY  # these waiters are few, and notice no grant while their calls queue
         if held is None or isinstance(held, _Blocker) or not held.carries_calls or step.replicas:
             return None
         began = boottime()

@@ -88,6 +88,8 @@ have noted the first time, and treat a waiter that misses it as dead."""
 NO_MESSAGE: Final = "look"
 """Stands for a message when a waiter asks again by itself."""
 
+NEAR_FRONT: Final = 10
+"""Up to this position, a waiter's check for an expiry is urgent. Those behind it only stand in for dead waiters."""
 FAR_BACK: Final = 1000
 """With so many waiters ahead, a place can be kept by `permit_stay`, which has the same number."""
 
@@ -262,8 +264,8 @@ def _wait(
 ) -> Flow[list[LeaseState]]:
     """Wait until the request is granted. `result` is that of sending it the first time."""
     while True:
-        lane = Lane.WAITING
         if isinstance(result, Unavailable):
+            lane = Lane.WAITING if request.is_waiting else Lane.JOINING
             yield from deadline.back_off(result)
             now = yield Clock()
         else:
@@ -275,8 +277,8 @@ def _wait(
             if claim:
                 claim.sharing = request.sharing
                 return [claim]
-            if message not in {HEARTBEAT_DUE, RESUBSCRIBED}:
-                lane = Lane.ORDINARY  # the call may confirm a grant
+            # After any other message, the call may confirm a grant.
+            lane = Lane.WAITING if message in {HEARTBEAT_DUE, RESUBSCRIBED} else Lane.ORDINARY
         held = yield from _send(request, mode, deadline.call_timeout(now), lane)
         if isinstance(held, list):
             return held
@@ -351,7 +353,7 @@ def _block(request: AcquireRequest, reply: Reply, deadline: WaitDeadline) -> Flo
     while True:
         seconds = min(check_at, beat_at, deadline.at) - now
         if seconds <= 0:
-            return NO_MESSAGE if now >= check_at else HEARTBEAT_DUE
+            return NO_MESSAGE if now >= check_at and reply.position <= NEAR_FRONT else HEARTBEAT_DUE
         try:
             message = yield Block(
                 request.objects[0].namespace,

@@ -2,15 +2,17 @@
 
 import asyncio
 from math import inf
+from types import SimpleNamespace
 
 import pytest
 import redis
 
+from konductor_core.drivers._async.listeners import AsyncListeners
 from konductor_core.drivers._async.turns import AsyncTurns
 from konductor_core.drivers._sync.turns import Turns
 from konductor_core.drivers.tasks import runtime as tasks
 from konductor_core.drivers.threads import runtime as threads
-from konductor_core.flows.protocol.steps import Lane
+from konductor_core.flows.protocol.steps import Block, Call, Lane
 from konductor_core.values.clock import boottime
 
 
@@ -52,6 +54,30 @@ def test_a_long_lane_recovers_after_all_its_calls_have_run_out_of_time(monkeypat
         return await asyncio.gather(*(call(number) for number in range(1200)), return_exceptions=True)
 
     assert asyncio.run(main())[-100:] == [True] * 100
+
+
+@pytest.mark.parametrize("is_queued", [False, True])
+def test_a_message_lets_its_waiters_heartbeat_pass_the_others(is_queued):
+    turns, order = AsyncTurns(), []
+    calls = [Call("acquire", "key", (), lane=Lane.WAITING) for _ in range(100)]
+    mailbox = AsyncListeners(SimpleNamespace(place=None), turns).mailbox(Block("ns", "r", ("wake",), 1), print)
+
+    async def perform(call):
+        await turns.enter(call, call.lane, inf)
+        order.append(call)
+        await asyncio.sleep(0)
+        turns.leave(call)
+
+    async def main():
+        mailbox.note_call(calls[-1])
+        performing = asyncio.gather(*map(perform, calls))
+        if is_queued:
+            await asyncio.sleep(0)
+        mailbox.deliver("wake", "look")
+        await performing
+
+    asyncio.run(main())
+    assert order.index(calls[-1]) <= tasks.CALLS_AT_ONCE + 1
 
 
 def taken(until):
