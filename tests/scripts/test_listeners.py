@@ -1,87 +1,142 @@
-"""Waiters that share a listener: its subscription shows that they live, and one call keeps many places."""
+"""Names of the waiters that listen for an opening, and waits for objects that do not exist."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from konductor_core.flows.acquisition.listeners import listen_call, stay_call
-from konductor_core.storage import keys
-from konductor_core.storage.reply_codes import Code
+from konductor_core import Konductor
+from konductor_core.errors import NotFound, WaitTimeout
+from konductor_core.flows.opening.latches import waiter_name
+from konductor_core.flows.reading.scenes import Awaited, read_awaited
+from konductor_core.values.durations import WAITER_TTL
+from konductor_core.values.identity import Kind
+from tests.scripts.audit import assert_only_passing_keys
 from tests.scripts.bench import NAMESPACE
 
-LATER = 1_000
+if TYPE_CHECKING:
+    from tests.scripts.bench import Bench
+
+LISTENING = (
+    (Kind.BARRIER, "barrier_wait", ("w", 0, "")),
+    (Kind.WAITGROUP, "waitgroup_wait", (0, 0)),
+    (Kind.ONCE, "once_wait", ()),
+)
 
 
-def listened(bench, *holders):
-    """Queue requests behind `other` at a semaphore of one permit. The first has a listener, which reads nothing."""
-    bench.semaphore(1).acquire(timeout=0, ttl="1h", holder="other")
-    requests = bench.queue(*holders)
-    bench.run(listen_call(NAMESPACE, "l", [requests[0].id], []))
-    requests[0].kill()
-    bench.clock.advance(LATER)
-    return requests
+def listen(bench: Bench, kind: Kind, request: str, holder: str, pod: str = "") -> list[Any]:
+    """Ask as a wait does, and stay counted."""
+    operation, args = next((operation, args) for each, operation, args in LISTENING if each is kind)
+    reply: list[Any] = bench.fcall(operation, bench.keys("o", kind).meta, request, *args, waiter_name(holder, pod))
+    return reply
 
 
-def release(bench, holder="other"):
-    bench.k.semaphore("x").release(holder)
-    bench.clock.advance(LATER)
+def make(bench: Bench, kind: Kind) -> Any:
+    """Return the handle of the object `o`, which exists and is not open."""
+    handle = getattr(bench.k, kind.key)("o")
+    handle.define(**({"expected": 2} if kind is Kind.BARRIER else {}))
+    return handle
 
 
-@pytest.fixture
-def subscribed(bench):
-    with bench.client.pubsub() as subscription:
-        subscription.subscribe(keys.listener(NAMESPACE, "l"))
-        assert subscription.get_message(timeout=30)
-        yield
+def awaited(bench: Bench) -> Awaited:
+    return bench.k.driver.run(read_awaited(NAMESPACE))
 
 
-def test_an_unread_grant_lasts_while_its_listener_is_subscribed(bench, subscribed):
-    first, second = listened(bench, "a", "b")
-    release(bench)
-    assert not bench.client.exists(bench.keys().guard), "nobody needs to check"
-    assert second.wait().code == Code.QUEUED
-    assert first.wait().granted
+def listed(handle: Any) -> list[tuple[str, str]]:
+    status = handle.status()
+    return [(each.holder, each.pod) for each in getattr(status, "listeners", None) or status.waiters]
 
 
-def test_so_does_one_that_is_checked_with_the_grant_to_a_dead_waiter(bench, subscribed):
-    first, dead, third, fourth = listened(bench, "a", "b", "c", "d")
-    dead.kill()
-    bench.semaphore(3)
-    bench.clock.advance(LATER)
-    assert fourth.wait().code == Code.QUEUED
-    assert [first.wait().granted, third.wait().granted] == [True, True]
+@pytest.mark.parametrize("kind", [kind for kind, *_ in LISTENING])
+def test_a_status_names_who_waits_the_longest_first(bench: Bench, kind: Kind) -> None:
+    handle = make(bench, kind)
+    listen(bench, kind, "r1", "loader 1", "pod-1")
+    bench.clock.advance(5)
+    listen(bench, kind, "r2", "loader 2")
+    listen(bench, kind, "r1", "loader 1", "pod-1")  # its heartbeat changes nothing
+    assert listed(handle) == [("loader 1", "pod-1"), ("loader 2", "")]
 
 
-def test_an_unread_grant_is_taken_back_once_its_listener_is_gone(bench):
-    _, second = listened(bench, "a", "b")
-    release(bench)
-    assert second.wait().granted
+@pytest.mark.parametrize("kind", [kind for kind, *_ in LISTENING])
+def test_who_gives_up_or_dies_is_not_named_any_more(bench: Bench, kind: Kind) -> None:
+    handle = make(bench, kind)
+    listen(bench, kind, "r1", "gave-up")
+    bench.fcall("latch_leave", bench.keys("o", kind).meta, "r1")
+    listen(bench, kind, "r2", "dead")
+    assert listed(handle) == [("dead", "")]
+    bench.clock.advance(WAITER_TTL + 1)
+    assert listed(handle) == []
+    listen(bench, kind, "r3", "alive")
+    assert list(bench.client.hgetall(bench.keys("o", kind).meta + ":names")) == ["r3"]
 
 
-def test_a_waiter_that_outlives_its_listener_is_skipped_only_once(bench):
-    first, second, third = listened(bench, "a", "b", "c")
-    release(bench)
-    second.wait()
-    first.wait()
-    first.kill()
-    release(bench, "b")
-    assert third.wait().code == Code.QUEUED
+def test_nobody_is_named_once_it_has_opened(bench: Bench) -> None:
+    barrier, once, group = (make(bench, kind) for kind, *_ in LISTENING[:1] + LISTENING[2:] + LISTENING[1:2])
+    group.add()
+    for kind, *_ in LISTENING:
+        listen(bench, kind, f"r-{kind}", "w")
+    barrier.arrive("a")
+    barrier.arrive("b")
+    once.begin(holder="runner").complete()
+    group.done()
+    for kind, *_ in LISTENING:
+        assert bench.client.keys(bench.keys("o", kind).meta + ":names") == []
+        assert listed(getattr(bench.k, kind.key)("o")) == []
 
 
-def test_a_repeated_call_of_a_listener_adds_one_message_and_no_request(bench):
-    bell = keys.wake(NAMESPACE, "bell")
-    for _ in range(2):
-        bench.run(listen_call(NAMESPACE, "l", ["ended"], [(bell, "look")]))
-    assert bench.client.lrange(bell, 0, -1) == ["look"]
-    assert bench.client.pttl(bell) > 0
-    assert not bench.client.exists(keys.request(NAMESPACE, "ended"))
+def test_names_outlive_a_reset_as_waits_do(bench: Bench) -> None:
+    barrier = make(bench, Kind.BARRIER)
+    listen(bench, Kind.BARRIER, "r1", "w")
+    barrier.reset()
+    assert listed(barrier) == [("w", "")]
+    barrier.delete()
+    assert_only_passing_keys(bench.client)
 
 
-@pytest.mark.parametrize("spec", [{}, {"window": "1h"}])
-@pytest.mark.parametrize("ahead, kept", [(0, []), (999, [2, 3]), (1000, [1, 2, 3])])
-def test_one_heartbeat_keeps_all_but_the_first_of_the_waiters_far_back(bench, spec, ahead, kept):
-    bench.semaphore(1, **spec).acquire(timeout=0)
-    ids = [request.id for request in bench.queue("a", "b", "c", "d")]
-    if ahead:
-        bench.client.zadd(f"{bench.keys().meta}:queue", {f"w{number}": 0 for number in range(ahead)})
-    bench.clock.advance(30_000)
-    assert bench.run(stay_call(NAMESPACE, "l", [*ids, "ended"]))[2:] == [ids[at] for at in kept]
-    assert [at for at in range(4) if bench.client.pttl(keys.request(NAMESPACE, ids[at])) > 30_000] == kept
+def test_the_library_says_who_waits_and_in_which_pod(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    handle = make(bench, Kind.BARRIER)
+    seen: list[Any] = []
+    monkeypatch.setitem(os.environ, "POD_NAME", "loader-x7k2p")
+
+    def look(_: object) -> None:
+        seen.extend(listed(handle))
+
+    k = Konductor(bench.k.settings.redis.display, namespace=bench.k.namespace, holder="loader")
+    k.driver._local = bench.k.driver._local
+    with pytest.raises(WaitTimeout):
+        k.barrier("o").wait(timeout=0, on_progress=look)
+    assert seen == [("loader", "loader-x7k2p")]
+    assert listed(handle) == []
+
+
+@pytest.mark.parametrize("kind", [kind for kind, *_ in LISTENING])
+def test_a_wait_for_what_does_not_exist_is_noted_until_it_ends(bench: Bench, kind: Kind) -> None:
+    listen(bench, kind, "r1", "early", "pod-1")
+    listeners = awaited(bench).listeners
+    assert [(ref.kind, ref.name, [each.holder for each in found]) for ref, found in listeners.items()] == [
+        (kind, "o", ["early"])
+    ]
+    assert_only_passing_keys(bench.client)
+    assert listed(make(bench, kind)) == [("early", "pod-1")]
+    assert awaited(bench).listeners == {}
+
+
+def test_a_queue_for_what_does_not_exist_is_noted_with_all_that_is_asked_for(bench: Bench) -> None:
+    bench.ask("h", permits=3, priority=7).wait()
+    bench.ask("i").wait()
+    (found,) = awaited(bench).waiters.items()
+    assert found[0].id == "semaphore/x"
+    assert [(each.holder, each.permits, each.priority, each.position) for each in found[1]] == [
+        ("h", 3, 7, 1),
+        ("i", 1, 0, 2),
+    ]
+    bench.clock.advance(WAITER_TTL + 1)
+    assert awaited(bench).waiters == {}
+
+
+def test_a_wait_that_must_not_wait_leaves_nobody_waiting(bench: Bench) -> None:
+    with pytest.raises(NotFound):
+        bench.k.barrier("o").wait(must_exist=True)
+    assert awaited(bench).listeners == {}
