@@ -45,6 +45,9 @@ spec:
     - name: Blocked by
       type: string
       jsonPath: .status.blockedBy
+    - name: Keys
+      type: string
+      jsonPath: .status.keysSummary
     schema:
       openAPIV3Schema:
         type: object
@@ -336,6 +339,9 @@ spec:
                 type: integer
                 format: int64
                 description: The number of keys that are held, waited for or paused.
+              keysSummary:
+                type: string
+                description: 'For people: the key that the other fields show, and how many keys are busy.'
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.

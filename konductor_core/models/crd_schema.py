@@ -72,6 +72,7 @@ def crd(kind: Kind) -> dict[str, Any]:
                         _column(Column("Run" if kind.opens else "Key", ".status.key")) | {"priority": 1},
                         _column(_AGE),
                         *map(_column, _AFTER_AGE.get(kind, ())),
+                        _column(_KEYS),
                     ],
                     "schema": {"openAPIV3Schema": _schema(spec, status)},
                 }
@@ -81,6 +82,8 @@ def crd(kind: Kind) -> dict[str, Any]:
 
 
 _AGE: Final = Column("Age", ".metadata.creationTimestamp", "date")
+_KEYS: Final = Column("Keys", ".status.keysSummary")
+"""The other columns show one key of a keyed resource. Without this column, they would seem to show all keys."""
 _BLOCKED: Final = Column("Blocked by", ".status.blockedBy")
 _AFTER_AGE: Final = {
     Kind.BARRIER: (_BLOCKED,),
@@ -176,6 +179,7 @@ def _status(status: type[Status]) -> dict[str, Any]:
         },
         "keysTotal": _shown("integer", "The number of keys that are not forgotten yet."),
         "keysBusy": _shown("integer", "The number of keys that are held, waited for or paused."),
+        "keysSummary": _shown("string", "For people: the key that the other fields show, and how many keys are busy."),
         "longestTTL": _shown("string", "The longest TTL that a lease of any key has had."),
         "observedGeneration": {
             "type": "integer",

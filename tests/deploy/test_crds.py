@@ -141,7 +141,8 @@ def test_its_columns_show_fields_that_exist_and_only_a_new_one_follows_the_age(c
     (version,) = crd["spec"]["versions"]
     columns = version["additionalPrinterColumns"]
     age = {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"}
-    assert [column["name"] for column in columns[columns.index(age) + 1 :]] in ([], ["Blocked by"], ["Decided"])
+    assert [column["name"] for column in columns[columns.index(age) + 1 : -1]] in ([], ["Blocked by"], ["Decided"])
+    assert columns[-1] == {"name": "Keys", "type": "string", "jsonPath": ".status.keysSummary"}
     types: dict[str, Any] = {path: node["type"] for path, node in walk(root(crd))}
     for column in (column for column in columns if column != age):
         assert types[column["jsonPath"]] == column["type"].replace("date", "string"), column["name"]

@@ -30,7 +30,7 @@ def test_a_gate_opens_when_a_job_a_barrier_a_deployment_and_another_namespace_ar
     assert messages(namespace, "ready")[:3] == ["does not exist"] * 3
     namespace.apply(job("migrate", "true"), barrier("loaded", expected=1), deployment("web", 2))
     namespace.until_status("gate/ready", {"progress": "3/4"})
-    assert namespace.rows("gates") == [["NAME", "MET", "PHASE", "AGE", "DECIDED"], ["ready", "3/4", "Waiting"]]
+    assert namespace.rows("gates") == [["NAME", "MET", "PHASE", "AGE", "DECIDED", "KEYS"], ["ready", "3/4", "Waiting"]]
     namespace.run("last", "koncli barrier arrive loaded")
     namespace("wait", "--for=condition=Open", "gate/ready", "--timeout=30s")
     ended(namespace, "waiter")

@@ -19,12 +19,12 @@ def test_kubectl_shows_how_far_a_barrier_is_and_what_a_semaphore_has_left(namesp
     namespace.run("a", "koncli barrier arrive extract-complete; koncli semaphore acquire load-concurrency")
     namespace.until_status("barrier/extract-complete", {"arrived": 1})
     assert namespace.rows("barriers", "-l", "pipeline=etl-demo") == [
-        ["NAME", "ARRIVED", "WAITING", "PHASE", "AGE", "BLOCKED", "BY"],
+        ["NAME", "ARRIVED", "WAITING", "PHASE", "AGE", "BLOCKED", "BY", "KEYS"],
         ["extract-complete", "1/5", "0", "Waiting"],
     ]
     namespace.until_status("semaphore/load-concurrency", {"inUse": 0})  # its pod has ended
     assert namespace.rows("semaphores") == [
-        ["NAME", "PERMITS", "IN-USE", "AVAILABLE", "WAITING", "PHASE", "AGE"],
+        ["NAME", "PERMITS", "IN-USE", "AVAILABLE", "WAITING", "PHASE", "AGE", "KEYS"],
         ["load-concurrency", "2", "0", "2", "0", "Ready"],
     ]
 
@@ -48,7 +48,7 @@ def test_every_kind_is_taken_up_and_shown_by_its_short_name_in_its_own_columns(
     header, row = namespace("get", f"{kind.short}.konductor.io").splitlines()
     titles = [column.title.upper() for column in STATUSES[kind].columns]
     after_age = {Kind.BARRIER: ["BLOCKED", "BY"], Kind.WAITGROUP: ["BLOCKED", "BY"], Kind.GATE: ["DECIDED"]}
-    assert header.split() == ["NAME", *titles, "AGE", *after_age.get(kind, [])]
+    assert header.split() == ["NAME", *titles, "AGE", *after_age.get(kind, []), "KEYS"]
     assert namespace.get(f"{kind.plural}.konductor.io/x")["status"]["phase"] in row
 
 

@@ -95,6 +95,7 @@ def project(
     if keys is not None:
         document = {name: value for name, value in document.items() if name not in {*_LISTS, "competitors"}}
         document |= {"epoch": status.epoch, "createdAt": rfc3339(status.created_ms), **_keys(keys, room)}
+        document["keysSummary"] = f"showing {shown.key or 'no key'} ({keys.busy} of {keys.total} busy)"
         if isinstance(status, PermitStatus) and status.holds:
             document["holds"] = _document(status, {}, room)["holds"]
     others = [key for key in present if not _is_superseded(key)]

@@ -58,7 +58,7 @@ async def test_the_lease_of_an_ended_pod_is_released_from_a_key(any_server: Serv
         await pods.acquire(
             stage, "p", pod="p", uid=pods.uid_of(stage, "p"), keys=ObjectKeys("etl", M, "table", "orders")
         )
-        await stage.shown("table", M, keysBusy=1, holder="p")
+        await stage.shown("table", M, keysBusy=1, holder="p", keysSummary="showing orders (1 of 1 busy)")
         await pods.end(stage, "p")
         await stage.shown("table", M, keysBusy=0, phase="Unlocked")
 

@@ -259,3 +259,21 @@ def test_of_two_keys_of_one_millisecond_the_one_that_is_shown_is_listed_first():
     keys = KeysStatus(statuses=statuses, total=2, busy=0, longest_ms=0, now_ms=NOW, next_change_ms=-1)
     shown = project(barrier(), {}, 1, keys=keys)
     assert [shown["key"], *(each["key"] for each in shown["keys"])] == ["tuesday", "tuesday", "monday"]
+
+
+@pytest.mark.parametrize("kind", [MutexStatus, RWMutexStatus, LeaseStatus, OnceStatus])
+def test_the_state_of_an_idle_key_is_not_passed_off_as_that_of_a_busy_lock(kind):
+    statuses = leased(kind, HELD, key="birch", waiting=1), leased(kind, key="rowan", created_ms=NOW + 1)
+    keys = KeysStatus(statuses=statuses, total=300, busy=120, longest_ms=0, now_ms=NOW, next_change_ms=-1)
+    shown = project(leased(kind), {}, 1, keys=keys)
+    assert shown["keysSummary"] == "showing rowan (120 of 300 busy)"
+    assert (shown["key"], shown["waiting"], shown["phase"]) == ("rowan", 0, statuses[1].phase)
+
+
+@pytest.mark.parametrize("make", [barrier, semaphore])
+def test_only_a_keyed_resource_has_a_summary_of_keys(make):
+    none = KeysStatus(statuses=(), total=0, busy=0, longest_ms=0, now_ms=NOW, next_change_ms=-1)
+    one = replace(none, statuses=(make(key="monday"),), total=1)
+    assert project(make(), {}, 1, keys=none)["keysSummary"] == "showing no key (0 of 0 busy)"
+    assert project(make(), {}, 1, keys=one)["keysSummary"] == "showing monday (0 of 1 busy)"
+    assert "keysSummary" not in project(make(), {}, 1)

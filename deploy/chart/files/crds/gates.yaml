@@ -41,6 +41,9 @@ spec:
     - name: Decided
       type: date
       jsonPath: .status.decidedAt
+    - name: Keys
+      type: string
+      jsonPath: .status.keysSummary
     schema:
       openAPIV3Schema:
         type: object
@@ -559,6 +562,9 @@ spec:
                 type: integer
                 format: int64
                 description: The number of keys that are held, waited for or paused.
+              keysSummary:
+                type: string
+                description: 'For people: the key that the other fields show, and how many keys are busy.'
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.

@@ -48,6 +48,9 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
+    - name: Keys
+      type: string
+      jsonPath: .status.keysSummary
     schema:
       openAPIV3Schema:
         type: object
@@ -657,6 +660,9 @@ spec:
                 type: integer
                 format: int64
                 description: The number of keys that are held, waited for or paused.
+              keysSummary:
+                type: string
+                description: 'For people: the key that the other fields show, and how many keys are busy.'
               longestTTL:
                 type: string
                 description: The longest TTL that a lease of any key has had.
