@@ -203,6 +203,19 @@ def unadopted(settings: ControllerSettings, *, delete: bool) -> None:
     asyncio.run(commands.unadopted(settings, delete=delete))
 
 
+@command.command("record-started")
+@click.argument("namespace")
+@click.pass_obj
+def record_started(settings: ControllerSettings, namespace: str) -> None:
+    """Record the revisions in NAMESPACE that have started a pod while Konductor was bypassed.
+
+    Later pods of those revisions do not wait for the Jobs in their wait-for.
+    """
+    from konductor_core.controller.pods.waiting.wait_for import started_pods
+
+    asyncio.run(started_pods.run_command(settings, namespace))
+
+
 def _settings(options: dict[str, Any]) -> ControllerSettings:
     """Return checked settings. Raises `InvalidInput`."""
     redis = Settings.load({"redis_url": options["redis_url"], "namespace": options["namespace"]})

@@ -1,0 +1,113 @@
+"""Records the revisions whose pods have started without the controller, as in a bypass.
+
+Only an administrator's command does that. If the controller did so by itself, removing the gate of one pod would let
+all pods of its revision skip their Jobs.
+"""
+
+from collections.abc import AsyncIterator
+from datetime import datetime
+
+import click
+
+from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
+from konductor_core.controller.settings import ControllerSettings
+from konductor_core.controller.watches.access import configuration, connect
+from konductor_core.errors import InvalidInput, NotFound
+from konductor_core.gates.wait_for import is_remembered
+from konductor_core.kube_client import KubernetesClient, Scope
+from konductor_core.models.gate import REPLICATED
+from konductor_core.models.wait_record import KIND
+from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
+from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.variables import Variables
+from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import KubeJob, KubeObject, KubePod
+from konductor_core.values.shapes import Json, items
+from konductor_core.work.conditions.records import record_key, record_spec
+from konductor_core.work.conditions.revisions import Revision, revision_of, template_of
+from konductor_core.work.schedules import cron_job_of, is_by_hand, scheduled_time
+
+__all__ = ["record_started", "run_command"]
+
+
+async def run_command(settings: ControllerSettings, namespace: str) -> None:
+    """Run `konductor-controller record-started`. Raises `KonductorError`."""
+    async with connect(await configuration(settings.kubeconfig, settings.context)) as api:
+        # A misspelled name would seem to need no record, and an empty name would list the pods of all namespaces.
+        if namespace not in await api.list("Namespace", lambda body: KubeObject(body).name):
+            raise NotFound(f"namespace {namespace!r} does not exist", hint="name the namespace that you have bypassed")
+        async for line in record_started(api, namespace):
+            click.echo(line)
+
+
+async def record_started(api: KubernetesClient, namespace: str) -> AsyncIterator[str]:
+    """Write the missing records of a namespace. Yield a line for each, and warnings. Raises `ApiError`."""
+    records = WaitRecords(api)
+    stored, _ = await api.snapshot(Scope(KIND, namespace), lambda body: KubeObject(body).name)
+    recorded = set(stored)
+    started_workloads = set()
+    pods, _ = await api.snapshot(Scope("Pod", namespace), _started_pod)
+    for pod in filter(None, pods):
+        found = await _read_revision(api, pod)
+        if found is None:
+            continue
+        revision, scheduled = found
+        started_workloads.add(revision.workload_uid)
+        try:
+            wanted = _coordination(pod, scheduled)
+        except InvalidInput as error:
+            yield f"warning: the webhook will refuse a replacement of pod/{pod.name}: {error.message}"
+            continue
+        key = record_key(revision, record_spec(wanted.conditions, namespace, wanted.run), is_complete=True)
+        if any(map(is_remembered, wanted.conditions)) and key.name not in recorded:
+            await records.write_complete(revision, wanted.conditions, wanted.run)
+            recorded.add(key.name)
+            yield f"{revision.ref.kind.lower()}/{revision.ref.name} recorded"
+
+    for kind in REPLICATED:
+        workloads, _ = await api.snapshot(Scope(kind, namespace), KubeObject)
+        for workload in workloads:
+            has_wait_for = Annotation.WAIT_FOR in template_of(kind, workload.body).annotations
+            if has_wait_for and workload.uid not in started_workloads:
+                yield (
+                    f"warning: {kind.lower()}/{workload.name} has no started pod: "
+                    "if it has changed during the bypass, start one pod and repeat this command"
+                )
+
+
+def _started_pod(body: Json) -> KubePod | None:
+    """Return the metadata of a pod that has `wait-for`, but does not wait behind the scheduling gate."""
+    pod = KubePod(body)
+    is_gated = any(gate["name"] == SCHEDULING_GATE for gate in items(pod.spec, "schedulingGates", "spec."))
+    if is_gated or Annotation.WAIT_FOR not in pod.annotations:
+        return None
+    return KubePod({"metadata": pod.metadata})
+
+
+async def _read_revision(api: KubernetesClient, pod: KubePod) -> tuple[Revision, datetime | str] | None:
+    """Return a pod's revision and its scheduled time, unless no further pod will be made from that revision."""
+    named = revision_of(pod)
+    if named is None:
+        return None
+    body = await api.get(named.ref)
+    if body is None:
+        return None
+    revision = Revision.of(named.ref.kind, body)
+    # The pod of a deleted workload must not pass a reinstalled workload of the same name.
+    if named.owner_uid not in {revision.uid, revision.workload_uid}:
+        return None
+    if named.ref.kind != "Job":
+        return revision, "it has no schedule"
+    job = KubeJob(body)
+    if job.outcome:
+        return None
+    cron_job = None
+    if is_by_hand(job.metadata):
+        cron_job = await api.get(ObjectRef("CronJob", job.namespace, cron_job_of(job.metadata)))
+    return revision, scheduled_time(job.metadata, cron_job)
+
+
+def _coordination(pod: KubePod, scheduled: datetime | str) -> Coordination:
+    """Return what a replacement of the pod will wait for. Raises `InvalidInput`."""
+    # The variables are still there in a pod that the webhook has not seen.
+    return Coordination.from_annotations(Variables(pod.labels, pod.annotations, scheduled).replaced())
