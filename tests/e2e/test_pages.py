@@ -61,7 +61,8 @@ def test_helm_installs_and_uninstalls_as_the_page_says_and_rolls_a_change_back(s
     """The next test finds no Konductor, and installs it again."""
     page = "docs/install.md"
     starts = "helm ", "kubectl delete crd"
-    install, uninstall, delete_rest = (block.text for block in blocks(page) if block.text.startswith(starts))
+    shown = [*blocks(page), *blocks("docs/bypass.md")]
+    install, uninstall, delete_rest = (block.text for block in shown if block.text.startswith(starts))
     (rollback,) = (block.text for block in blocks("docs/upgrades.md") if block.text.startswith("helm rollback"))
     for script in (
         "kubectl delete -k deploy/",

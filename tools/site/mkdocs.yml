@@ -75,6 +75,7 @@ nav:
   - Operate:
       - docs/production.md
       - docs/outages.md
+      - docs/bypass.md
       - docs/operations.md
       - docs/performance.md
       - docs/high-availability.md
