@@ -135,7 +135,7 @@ def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_or
     assert token(namespace, "job/migrate") == token(namespace, "job/deploy")
 
     namespace("patch", "mutex/queue", "--type=merge", "-p", '{"spec": {"maxHold": "2h"}}')
-    (save,) = (block.text for block in blocks("docs/backup.md") if block.text.strip().endswith("> objects.yaml"))
+    (save,) = (block.text for block in blocks("docs/backup.md") if "> objects.yaml" in block.text)
     subprocess.run(["sh", "-ec", save], cwd=tmp_path, check=True)
     namespace("patch", "mutex/queue", "--type=merge", "-p", '{"spec": {"maxHold": null}}')
     namespace.apply(konductor("Mutex", "bare"), annotated("bare-holder", STAY, acquire_mutex="bare", sidecar="false"))
