@@ -59,7 +59,7 @@ def check(context: str) -> str:
     if _output(kubectl, f"--context={context}", "-n", NAMESPACE, *get).split()[-1:] not in ([], ["konductor"]):
         raise SystemExit(
             f"the Konductor in {context} is not the Helm release konductor: update it as it was installed, "
-            "or remove it first; docs/install.md has both"
+            "or hand it over to Helm: see docs/install.md#change-from-kubectl-to-helm"
         )
     return context
 
