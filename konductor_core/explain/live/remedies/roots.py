@@ -130,7 +130,9 @@ def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
     yield Remedy("see whether the webhook is ready again", command, "inspect")
     # Any change of a workload makes its controller try at once. Its pod template stays, so no pod is replaced.
     command = kubectl(namespace, "annotate", obstacle.who)
-    text = "once the webhook is ready, make Kubernetes try again now; by itself, it may pause for up to 17 minutes"
+    text = "once the webhook is ready, make Kubernetes try again now; by itself, it may pause for minutes"
+    if obstacle.who.startswith("deployment/"):  # only the newest ReplicaSet gets the annotation
+        text += ". During a rollout, annotate the old ReplicaSet too"
     yield Remedy(text, command and f'{command} --overwrite retried-at="$(date +%s)"', is_partial=True)
 
 
