@@ -538,6 +538,8 @@ def _root_type(condition: Unmet) -> RootType:
         return "superseded"
     if condition.outlook == "pending":
         return "stopped" if condition.check.remedy else "running"
+    if condition.outlook == "failed" and condition.may_stay_unmet:  # the failure that the pod handles has not come
+        return "finished"
     return condition.outlook
 
 

@@ -36,7 +36,7 @@ _IN_MANIFEST: Final = "change the manifest, and replace the waiting pods or thei
 """An edit of a pod's annotations has no effect, and a Job's template cannot be changed."""
 
 
-def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:
+def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C901 - a table
     """Yield the steps towards a condition of `wait-for`. The pods start by themselves afterwards."""
     target, pod = condition.subjects[0], pod_in_the_way(graph, condition)
     if condition.check.remedy:
@@ -57,6 +57,8 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:
     elif condition.outlook == "absent":
         yield Remedy(f"if the name is right, apply the manifest of {target.id}")
         yield Remedy(f"if the name is wrong, {_IN_MANIFEST}")
+    elif condition.outlook == "failed" and condition.may_stay_unmet:
+        yield Remedy(f"{target.id} has not failed, so you can delete what waits for its failure")
     elif condition.outlook == "failed" and target.kind == "Job":
         yield from _of_failed_job(graph, target, condition)
     elif pod:

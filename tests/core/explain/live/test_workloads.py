@@ -197,3 +197,9 @@ def test_each_cause_and_each_repair_stands_once(waits, phrase, is_whole):
 def test_the_chain_has_the_reason_of_all_replicas_once():
     found = told("web", waits=dict.fromkeys("abc", FAILED), **dict.fromkeys("abc", Origin("Deployment", "web")))
     assert ["Failed" in link.text for link in found.chain] == [True, False, False]
+
+
+def test_a_handler_whose_job_has_succeeded_needs_no_action_and_no_corrected_job():
+    unneeded = Unmet(check("Job", "load", "Failed", "Complete"), "failed", "Complete")
+    (cause,) = told("handler", waits={"handler": unneeded}).causes
+    assert (cause.needs_action, "corrected" in str(cause.remedies)) == (False, False)
