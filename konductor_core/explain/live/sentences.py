@@ -331,7 +331,12 @@ def last_pod(pod: LastPod) -> str:
     """Describe the bad end of a Job's last pod. The Job may have retries left."""
     who = f"the last pod of job/{pod.origin.name}"
     if pod.expired_waits:
-        return f"{who} has failed in its wait for {named([wait.subject for wait in pod.expired_waits])}"
+        subjects = []
+        for wait in pod.expired_waits:
+            # The subject is still the selector only if none of its Jobs was unfinished or had failed.
+            lacked_jobs = is_selector(wait.subject.removeprefix("job"))
+            subjects.append(f"{wait.subject} (too few Jobs matched)" if lacked_jobs else wait.subject)
+        return f"{who} has failed in its wait for {named(subjects)}"
     return f"{who} has {pod.origin.result}"
 
 

@@ -62,3 +62,8 @@ def test_without_a_failed_job_the_waiter_itself_needs_a_rerun(others):
 )
 def test_a_timeout_that_needs_no_action_is_no_cause(origins):
     assert not overview(snapshot(*origins)).causes
+
+
+def test_a_selector_without_its_jobs_says_so():
+    (cause,) = overview(snapshot(timed_out("load", "job[a=b]"))).causes
+    assert cause.text.endswith("in its wait for job[a=b] (too few Jobs matched)")
