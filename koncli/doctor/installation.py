@@ -85,9 +85,9 @@ def _ready(deployments: Sequence[Deployment]) -> Finding:
     text = (
         ", ".join(f"{each.name} {each.ready}/{each.wanted}" for each in deployments) + f" ready in namespace {system}"
     )
-    remedy = f"see kubectl -n {system} get pods"
+    remedy = f"see kubectl -n {system} get deployments,pods"
     if not all(each.ready for each in deployments):
-        return bad(text, remedy)
+        return bad(text, f"{remedy}; if your apps cannot wait for the repair, follow docs/bypass.md")
     return doubtful(text, remedy) if any(each.ready < each.wanted for each in deployments) else good(text)
 
 
