@@ -73,7 +73,19 @@ def roster(
         entries[pod.job_uid or pod.uid].append(Entry.of(pod, target, jobs.get(pod.job_uid)))
     groups = [EntryGroup(jobs.get(uid), own) for uid, own in entries.items()]
     groups.sort(key=lambda each: (each.created_ms, not (each.job or each.model.pod).gone))
-    return _merged([_Count(group, times, settled).roster for group in groups])
+    parts = []
+    undone: set[str] = set()
+    for group in groups:
+        work = group.job.work if group.job else ""
+        # After an attempt without success, the merge needs the stand-ins of a settled Job too. Without them, that
+        # earlier attempt would withdraw the arrival of work that is done.
+        part = _Count(group, times, () if work in undone else settled).roster
+        if part.repeats:
+            undone.add(work)
+        parts.append(part)
+    whole = _merged(parts)
+    whole.by_status = {uid: stand_ins for uid, stand_ins in whole.by_status.items() if uid not in settled}
+    return whole
 
 
 def _merged(parts: Sequence[Roster]) -> Roster:

@@ -433,3 +433,13 @@ def test_a_failure_says_whether_its_pod_was_superseded(stopped):
     attempt = replace(of_job("ok")[0], phase="Failed", stopped=stopped, lost_lease=True)
     [expected] = counted(job("Failed"), attempt).expected.values()
     assert expected.failure.is_superseded == (stopped == "Superseded")
+
+
+@pytest.mark.parametrize("size", [1, 2])
+def test_a_failed_attempt_never_withdraws_what_the_status_of_a_later_one_has_counted(size):
+    spec = {"completions": size}
+    attempts = job("Failed", spec=spec), again("Complete", spec=spec, succeeded=size)
+    first = counted(*attempts)
+    assert (sum(map(len, first.by_status.values())), first.repeats) == (size, {})
+    later = counted(*attempts, settled=first.by_status)
+    assert (later.by_status, later.repeats) == ({}, {})
