@@ -45,9 +45,9 @@ class ExpiredWaits:
             if pod.expired_waits and pod.name not in graph.failed_waits and not graph.failures_of(job):
                 self.victims[pod.name] = pod
 
-    def is_past(self, victim: LastPod) -> bool:
-        """Tell if a later Job of the victim's CronJob has succeeded."""
-        return self._last_success_ms.get(victim.origin.group, 0) > victim.origin.created_ms
+    def is_past(self, pod: LastPod) -> bool:
+        """Tell if a later Job of the pod's CronJob has succeeded."""
+        return self._last_success_ms.get(pod.origin.group, 0) > pod.origin.created_ms
 
     def causes(self, victim: LastPod) -> list[LastPod]:
         """Return the failed Jobs at the head of a victim's chain, or else the victim, unless it need not have run."""

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.blockers import Closed, FailedWork, Node
-from konductor_core.explain.live.expired_waits import LastPod
+from konductor_core.explain.live.expired_waits import ExpiredWaits, LastPod
 from konductor_core.explain.live.graph import WaitGraph
 from konductor_core.explain.live.remedies.locks import giving_up, holds_until
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, kubectl, reopen_command
@@ -35,6 +35,7 @@ __all__ = [
     "without_waiters",
 ]
 
+_AFTER_LATER_SUCCESS: Final = "a later run has succeeded, and this run may overwrite its results"
 _END_WAITERS: Final = "end the Jobs that still wait for it: a newer run has taken over"
 
 
@@ -78,7 +79,10 @@ def of_failed_work(graph: WaitGraph, work: FailedWork | LastPod) -> Iterator[Rem
         job = ObjectRef("Job", graph.namespace, work.origin.name)
         if not work.expired_waits:  # else it has no log
             yield logs_of_job(graph, job, f"see why {job.id} has failed")
-        yield rerun_of_job(graph, job)
+        again = rerun_of_job(graph, job)
+        if again.is_rerun and ExpiredWaits(graph).is_past(work):
+            again = replace(again, risk=_AFTER_LATER_SUCCESS)
+        yield again
         return
     failure = work.failure
     if failure and not graph.origins.is_gone(failure.pod) and (command := failure.logs_command(work.ref.namespace)):
@@ -146,7 +150,7 @@ def rerun(graph: WaitGraph, failed: FailedWork) -> Remedy:
 
 def _risk_of_rerun(status: Status | None, work: Work) -> str:
     if isinstance(status, BarrierStatus | WaitGroupStatus) and status.has_later_success:
-        return "a later run has succeeded, and this run may overwrite its results"
+        return _AFTER_LATER_SUCCESS
     if any(hold.overtaken_by for hold in work.records):
         return "other work has had the lock since, and this run may overwrite its results"
     return ""

@@ -67,3 +67,10 @@ def test_a_timeout_that_needs_no_action_is_no_cause(origins):
 def test_a_selector_without_its_jobs_says_so():
     (cause,) = overview(snapshot(timed_out("load", "job[a=b]"))).causes
     assert cause.text.endswith("in its wait for job[a=b] (too few Jobs matched)")
+
+
+def test_the_rerun_of_an_earlier_night_says_that_it_may_overwrite_a_later_one():
+    night = EXTRACT._replace(name="extract-29971863"), timed_out("load", "job/extract-29971863")
+    later = Origin("Job", "extract-29973303", created_ms=3, result=Result("succeeded"))
+    risks = [explain(snapshot(*origins), "job/load").remedies[-1].risk for origins in (night, (*night, later))]
+    assert risks == ["", "a later run has succeeded, and this run may overwrite its results"]
