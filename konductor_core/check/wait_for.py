@@ -70,7 +70,7 @@ def too_few_jobs(search: Search) -> Iterator[Finding]:
         search.explained.add(selector)
         text = (
             f"{waiter.ref.id} waits for {waiter.name_of(selector)}, but {selections.gaps[waiter.ref, selector]}: "
-            "correct the selector, its count or the runs, add the Jobs, or take wait-for off these pods"
+            "correct the selector, its count or the runs, or add the Jobs"
         )
         yield finding(waiter.part, (Annotation.WAIT_FOR,), text)
 
