@@ -132,15 +132,24 @@ def _table(section: Section, room: int, rows: int) -> list[Line]:
 
 
 def _wrapped(section: Section, room: int) -> Section:
-    """Continue long texts in further rows. The lines of a command end as a shell needs them."""
+    """Continue long texts in further rows."""
     labels = [section.columns[0].header, *(label.text for label, _ in section.rows)]
     columns = max(NARROWEST, room - max(map(width, labels)) - GAP - len(CONTINUED))
     rows = []
     for label, cell in section.rows:
-        end = CONTINUED if cell.text.startswith(("kubectl ", "koncli ")) else ""
-        lines = f"{end}\n".join(textwrap.wrap(cell.text, columns, break_on_hyphens=False)).split("\n")
+        lines = _lines_of(cell.text, columns)
         rows += [(Span("") if number else label, Span(line, cell.style)) for number, line in enumerate(lines)]
     return replace(section, rows=rows, total=len(rows))
+
+
+def _lines_of(text: str, columns: int) -> list[str]:
+    """Wrap a text. The lines of a command end as a shell needs them."""
+    lines = textwrap.wrap(text, columns, break_on_hyphens=False)
+    if not text.startswith(("kubectl ", "koncli ")):
+        return lines
+    if max(map(len, text.split())) > columns:  # a shell would take the parts of that word for two arguments
+        return textwrap.wrap("koncli explain prints this command; the screen is too narrow", columns)
+    return [*(line + CONTINUED for line in lines[:-1]), lines[-1]]
 
 
 def _needs(section: Section) -> int:

@@ -306,3 +306,10 @@ def test_no_command_is_cut_off(room, height):
     assert f"kubectl -n etl describe job/{job}" in re.sub(r" \\\n +", " ", text)
     assert f"koncli rerun job/{job} -n etl" in " ".join(text.split())
     assert height is None or max(map(len, text.splitlines())) <= room
+
+
+def test_a_name_in_a_command_is_never_split_into_two_arguments():
+    pod = GatedPod("web", 1, (Unmet(check("Job", "x" * 60, "Complete", "Failed"), "failed", "Failed"),))
+    shown = Picture("etl", "redis", causes=overview(NamespaceSnapshot("etl", (), Awaited(2, gated=(pod,)))).causes)
+    text = plain(page(head(shown, 0), sections(shown, 0), 60, 24))
+    assert ("x \\" in text, "koncli explain" in text) == (False, True)
