@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import TYPE_CHECKING, Final, get_args
 
 from konductor_core.values.awaited_pods import AwaitedPod, Trouble
@@ -21,6 +22,8 @@ __all__ = ["NamespacePods"]
 _SET_UP_FAILURES: Final = frozenset({"FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"})
 """Reasons of Events. The status of such a pod says only ContainerCreating, also if a mounted Secret is missing."""
 _PROBE_FAILURE: Final = "Unhealthy"
+MOST_PODS: Final = 20
+"""Of one target. A diagnosis compares these pods for each waiter, and shows one."""
 
 
 class NamespacePods:
@@ -29,6 +32,11 @@ class NamespacePods:
     def __init__(self, pods: Iterable[Json], services: Iterable[Json], events: Iterable[Json]) -> None:
         present = [pod for pod in map(KubePod, pods) if not pod.is_deleting and pod.phase != "Succeeded"]
         self._pods = sorted(present, key=lambda pod: (-pod.created_ms, pod.name))
+        self._by_id: defaultdict[str, list[KubePod]] = defaultdict(list)
+        for pod in self._pods:
+            workloads = () if pod.has_ended else owners_of(pod)
+            for name in (f"pod/{pod.name}", f"job/{pod.controlling_job.name}", *workloads):
+                self._by_id[name].append(pod)
         self._services = {service.name: service for service in map(KubeObject, services)}
         self._warnings: dict[str, Json] = {}
         for event in sorted(events, key=lambda event: event.get("lastTimestamp") or ""):
@@ -37,8 +45,10 @@ class NamespacePods:
 
     def behind(self, target: ObjectRef) -> tuple[AwaitedPod, ...]:
         """Return the pods of a target that are not ready: the most telling first, and of those the newest."""
-        pods = [pod for pod in self._pods if self._belongs(pod, target)]
+        pods = self._by_id.get(target.id, [])
         service = self._services.get(target.name) if target.kind == "Service" else None
+        if service:
+            pods = [pod for pod in self._pods if service.selects(pod.labels) and not pod.has_ended]
         if service and not pods and (selector := mapping(service.spec, "selector")):
             labels = ",".join(f"{name}={value}" for name, value in selector.items())
             return (AwaitedPod("", "missing", f"no pod has the labels {labels}"),)
@@ -46,18 +56,7 @@ class NamespacePods:
         pods = [pod for pod in pods if not pod.has_ended] or pods
         troubled = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
         troubled.sort(key=lambda pod: get_args(Trouble).index(pod.trouble))
-        return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in troubled)
-
-    def _belongs(self, pod: KubePod, target: ObjectRef) -> bool:
-        match target.kind:
-            case "Pod":
-                return pod.name == target.name
-            case "Job":
-                return pod.controlling_job.name == target.name
-            case "Service":
-                service = self._services.get(target.name)
-                return service is not None and service.selects(pod.labels) and not pod.has_ended
-        return target.id in owners_of(pod) and not pod.has_ended
+        return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in troubled[:MOST_PODS])
 
 
 def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
