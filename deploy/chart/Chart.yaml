@@ -3,8 +3,8 @@ name: konductor
 description: Barriers, semaphores, leases and gates for Kubernetes Jobs and Pods, over Redis
 type: application
 # `make generate` writes both from pyproject.toml.
-version: 0.5.0
-appVersion: 0.5.0
+version: 0.6.0
+appVersion: 0.6.0
 kubeVersion: ">=1.30.0-0"
 keywords: [coordination, barrier, semaphore, lock, batch, redis, valkey]
 # For Artifact Hub. `make generate` writes the list of kinds.
