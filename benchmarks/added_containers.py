@@ -172,7 +172,7 @@ def measure(namespace: Namespace, rounds: int) -> dict[str, list[Line]]:
         "floor: two containers that do nothing": floor,
         HOOKED: with_hook,
         FLOOR: lambda: with_python(image, IMPORTS),
-        f"a wait and an acquire, {PRESENT}": lambda: copy_of(template, image),
+        "a wait and an acquire": lambda: copy_of(template, image),
         f"a wait and an acquire, {RELEASE}": lambda: copy_of(template, f"{REGISTRY}/konductor-slim:{RELEASE}"),
     }
     for make in kinds.values():

@@ -61,7 +61,9 @@ def run(place: Place) -> list[Line]:
         counts = {name: _count(program, python, _SEMAPHORE) for name, python in commands.items()}
         counts[PY_LOCK] = _count(program, commands[PRESENT], _LOCK)
     return [
-        *(Line(name, count, "instructions") for name, count in counts.items()),
+        Line("Konductor", counts[PRESENT], "instructions"),
+        Line(RELEASE, counts[RELEASE], "instructions"),
+        Line(PY_LOCK, counts[PY_LOCK], "instructions"),
         Line(f"{PRESENT} / {RELEASE}", counts[PRESENT] / counts[RELEASE], target=at_most(0.8)),
     ]
 
