@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import platform
+import re
 from importlib import metadata
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -61,16 +62,31 @@ def table(lines: list[Line]) -> str:
     return "\n".join(rows)
 
 
+def _without_target(row: str) -> str:
+    return row.rsplit("|", 3)[0] + "|"
+
+
+def _with_main_figures(content: str, name: str, text: str) -> str:
+    """Update the rows of a page whose first cell ends with the comment of this name."""
+    measured = {row.split("|")[1]: _without_target(row) for row in text.splitlines() if row.startswith("|")}
+    marked_row = rf"(?<=<!-- {re.escape(name)} --> )\|(?P<what>[^|]*)\|.*"
+    return re.sub(marked_row, lambda row: measured.get(row["what"], row[0]), content)
+
+
 def insert(name: str, text: str, page: Path = PAGE) -> None:
     """Replace the part of a page between the comments of this name, if it has them.
 
-    Of a `table`, the page gets the rows that it has already, and neither targets nor verdicts.
+    Of a `table`, the page gets the rows that it has already, and neither targets nor verdicts. So comparisons
+    with an earlier release stay in the terminal. A row may also stand among the page's main figures.
     """
-    before, begin, rest = page.read_text(encoding="utf-8").partition(f"<!-- {name} -->\n")
+    content = _with_main_figures(page.read_text(encoding="utf-8"), name, text)
+    before, begin, rest = content.partition(f"<!-- {name} -->\n")
     former, end, after = rest.partition("<!-- end -->")
     if _HEAD[0] in text:
-        chosen = {row.split("|")[1] for row in (*_HEAD, *former.splitlines()) if row.startswith("|")}
+        chosen = {row.split("|")[1] for row in former.splitlines() if row.startswith("|")}
+        if chosen:
+            chosen |= {row.split("|")[1] for row in _HEAD}
         kept = [row for row in text.splitlines() if not row.startswith("|") or row.split("|")[1] in chosen]
-        text = "\n".join(row.rsplit("|", 3)[0] + "|" if row.startswith("|") else row for row in kept)
+        text = "\n".join(_without_target(row) if row.startswith("|") else row for row in kept).strip()
     if end:
         page.write_text(f"{before}{begin}\n{text}\n\n{end}{after}", encoding="utf-8")

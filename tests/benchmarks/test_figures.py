@@ -90,6 +90,16 @@ def test_a_page_chooses_its_rows_and_shows_no_targets(tmp_path: Path) -> None:
     assert page.read_text() == f"<!-- a -->\n\n{shown}\n\n<!-- end -->"
 
 
+def test_a_main_figure_is_updated_in_its_row_and_not_repeated_in_its_section(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    other = "| B <!-- b --> | speed | 9 ms |  |\n"
+    page.write_text(f"| A <!-- a --> | speed | 9 ms |  |\n{other}<!-- a -->\nbusy\n<!-- end -->")
+    table = report.table([line("speed", [1.0, 2.0, 3.0], "ms", at_least(2.5)), Line("speed / last release", 1.0)])
+    report.insert("a", f"idle\n\n{table}", page)
+    updated = "| A <!-- a --> | speed | 2.00 ms | 1.20 to 2.80 |\n"
+    assert page.read_text() == f"{updated}{other}<!-- a -->\n\nidle\n\n<!-- end -->"
+
+
 def test_contenders_take_turns_after_a_warm_up_and_a_different_one_begins_each_round() -> None:
     calls: list[str] = []
     found = interleave({name: partial(calls.append, name) for name in "ab"}, rounds=2, each=1)
