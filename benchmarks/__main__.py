@@ -61,6 +61,10 @@ def main() -> int:
         print(f"\n## {module.TITLE}\n\n{texts[name]}", flush=True)
         print(f"{name}: {monotonic() - began:.0f} s", file=sys.stderr)
     if arguments.docs:
+        if arguments.only:
+            # The page's machine still describes the tables that were not measured again.
+            machine = texts.pop("machine")
+            texts = {name: f"{machine}\n\n{table}" for name, table in texts.items()}
         for name, text in texts.items():
             report.insert(name, text)
     return 0
