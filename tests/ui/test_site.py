@@ -1,4 +1,4 @@
-"""The manual's site in a browser: its search, its Copy buttons, its colours and its diagrams."""
+"""The manual's site in a browser: its sidebar, its search, its Copy buttons, its colours and its diagrams."""
 
 import subprocess
 import sys
@@ -53,3 +53,16 @@ def test_a_reader_finds_a_task_and_copies_only_its_command(context, site):
         expect(page.locator("article img")).to_have_count(count)
         for picture in page.locator("article img").all():
             expect(picture).to_have_js_property("naturalWidth", 800)
+
+
+@pytest.mark.timeout(600)
+def test_the_sidebar_begins_with_the_way_in_and_out_and_its_sections_are_closed(context, site):
+    page = context.new_page()
+    page.set_viewport_size({"width": 1400, "height": 900})
+    page.goto(site)
+    entries = page.locator(".md-nav--primary .md-nav__link:visible")
+    titles = [title.strip() for title in entries.all_inner_texts()]
+    assert titles[1:5] == ["Installation", "Tutorial", "Tasks", "Bypass or remove Konductor"]
+    assert len(titles) < 20
+    entries.get_by_text("Tasks").click()
+    expect(entries.get_by_text("Example files")).to_be_visible()

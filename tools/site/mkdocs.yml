@@ -9,7 +9,7 @@ not_in_nav: /examples/*/
 theme:
   name: material
   font: false
-  features: [content.code.copy, navigation.sections, search.highlight]
+  features: [content.code.copy, search.highlight]
 plugins:
   - search: {separator: '[\s\-.,:=/()\[\]]+'}
 extra_css: [tools/site/site.css]
@@ -20,11 +20,8 @@ markdown_extensions:
   - toc: {permalink: true, slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}}
 nav:
   - README.md
-  - Start:
-      - docs/why.md
-      - docs/install.md
-      - docs/tutorial.md
-      - docs/from-your-machine.md
+  - docs/install.md
+  - docs/tutorial.md
   - Tasks:
       - docs/tasks/run-a-job-after-another.md
       - docs/tasks/wait-for-a-database.md
@@ -47,7 +44,9 @@ nav:
       - docs/tasks/share-across-namespaces.md
       - docs/tasks/test-in-ci.md
       - Example files: examples/README.md
+  - docs/bypass.md
   - Concepts:
+      - docs/why.md
       - docs/concepts.md
       - docs/which-kind.md
       - docs/every-night.md
@@ -75,7 +74,7 @@ nav:
   - Operate:
       - docs/production.md
       - docs/outages.md
-      - docs/bypass.md
+      - docs/from-your-machine.md
       - docs/operations.md
       - docs/performance.md
       - docs/high-availability.md
