@@ -11,6 +11,7 @@ import json
 import os
 from collections.abc import Mapping
 from contextlib import asynccontextmanager
+from http import HTTPStatus
 from ipaddress import ip_address, ip_network
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar, cast
@@ -111,6 +112,11 @@ class ApiError(KonductorError):
         self.status = status
         self.retry_after = 0.0
         """The seconds that the server has asked to wait before the next attempt."""
+
+    @property
+    def is_refusal(self) -> bool:
+        """False for an outage of the API. An admission webhook that cannot be called makes it answer with 500."""
+        return not isinstance(self, ApiUnavailable) or self.status == HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 class Missing(ApiError):  # noqa: N818 - the short names read best

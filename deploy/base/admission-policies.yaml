@@ -97,9 +97,12 @@ spec:
         oldObject.spec.?schedulingGates.orValue([]).exists(gate, gate.name == 'konductor.io/wait')
         && oldObject.metadata.?ownerReferences.orValue([]).exists(owner,
         owner.apiVersion == 'apps/v1' && owner.kind == 'StatefulSet' && owner.?controller.orValue(false))
+    - name: releasesWhenReady
+      expression: oldObject.metadata.?annotations['konductor.io/early-release'].orValue('').trim() == 'ready'
     - name: getsGrants
       expression: >-
-        oldObject.metadata.?annotations['konductor.io/sidecar'].orValue('').trim().lowerAscii() == 'false'
+        (oldObject.metadata.?annotations['konductor.io/sidecar'].orValue('').trim().lowerAscii() == 'false'
+        || variables.releasesWhenReady)
         && oldObject.spec.?schedulingGates.orValue([]).exists(gate, gate.name == 'konductor.io/wait')
   validations:
     - expression: >-
@@ -127,10 +130,12 @@ spec:
         (variables.mayBeStopped && oldObject.metadata.annotations.all(name, name in object.metadata.annotations)
         && object.metadata.annotations.all(name, name == 'arrival.konductor.io/stopped'
         || (name.startsWith('grant.konductor.io/') && variables.getsGrants)
+        || (name == 'grant.konductor.io/released' && variables.releasesWhenReady)
         || oldObject.metadata.annotations[?name] == optional.of(object.metadata.annotations[name])))
       message: >-
-        The controller may change no annotation but arrival.konductor.io/stopped, of a pod that it may delete, and
-        those of grant.konductor.io, of a pod without a sidecar that waits behind its scheduling gate.
+        The controller may change no annotation but arrival.konductor.io/stopped, of a pod that it may delete,
+        those of grant.konductor.io, of a pod without a sidecar that waits behind its scheduling gate, and
+        grant.konductor.io/released, of a pod with konductor.io/early-release=ready.
     - expression: >-
         request.operation == 'DELETE' ||
         oldObject.spec.?schedulingGates.orValue([]).all(gate, gate.name.startsWith('konductor.io/')

@@ -45,6 +45,7 @@ from konductor_core.controller.pods.holding.lost_leases import LostLeases
 from konductor_core.controller.pods.holding.named_keys import NamedKeys
 from konductor_core.controller.pods.holding.pulse import Pulse
 from konductor_core.controller.pods.pod_watch import PodWatch
+from konductor_core.controller.pods.releasing.ready_pods import ReadyPods
 from konductor_core.controller.pods.releasing.reclaim import Reclaim
 from konductor_core.controller.pods.reporting.long_waits import LongWaits
 from konductor_core.controller.pods.reporting.obstacles.idle_work import IdleReports
@@ -185,6 +186,7 @@ class Controller:
     def _compose_pods(self) -> None:
         view, api, store, notices = self.view, self.api, self.store, self._notices
         self.reclaim = Reclaim(view, api, store, self.faults)
+        self.ready_pods = ReadyPods(view, api, notices)
         self.arrivals = Arrivals(self.ledger, api, store, notices, Blocked(view, store, notices, self.metrics))
         self.holds = Holds(view, api, store, self.ledger, self.faults)
         self.stop_requests = StopRequests(view, api, notices)
@@ -247,9 +249,9 @@ class Controller:
             tasks.create_task(self.claim.unless_refused(self._work_without_redis))
 
     async def _work_without_redis(self) -> None:
-        """Run the parts that start pods while Redis is away or no replica leads, until cancelled."""
+        """Run the parts that look after pods while Redis is away or no replica leads, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            for part in (self.facts, self.conditions, self.redis_outage):
+            for part in (self.facts, self.conditions, self.redis_outage, self.ready_pods):
                 tasks.create_task(keep_running(part.run, type(part).__name__))
             tasks.create_task(keep_running(self.scheduling_gates.run_without_redis, "removing scheduling gates"))
 

@@ -281,7 +281,9 @@ class Annotation(StrEnum):
             "container keeps crashing. After `start-timeout` (one minute by default), Konductor deletes the pod "
             "as soon as others need its permits. The pod's Job counts that as a failure.\n\n"
             "`start-timeout` counts only time without progress. A slow image pull, a running init container and a "
-            "running hook all count as progress.\n\n"
+            "running hook all count as progress. With `early-release: ready`, an app container that "
+            "[crashes before the pod is ready](tasks/start-replicas-in-turn.md#when-a-pod-does-not-become-ready) also "
+            "starts the timeout.\n\n"
             "With `wait-mode: schedule`, a pod that gets no volumes or network within `start-timeout` returns its "
             "permits, and queues again when it starts. On a node that is not ready, the pod returns its permits at "
             'once. A pod with `sidecar: "false"` cannot return permits, and is deleted if others need them.'
@@ -392,15 +394,18 @@ class Annotation(StrEnum):
     )
     EARLY_RELEASE = (
         "early-release",
-        "`true`, `main-container` or `false` (default)",
+        "`ready`, `true`, `main-container` or `false` (default)",
         (
+            "With `ready`, the pod waits unscheduled, and holds its locks only until it is ready for the first time, "
+            'so that [replicas start in turn](tasks/start-replicas-in-turn.md). `ready` implies `sidecar: "false"`.'
+            "\n\n"
             "With `true`, the pod releases its locks as soon as all containers under `spec.containers` have "
             "exited, which is about a second earlier than usual. Your native sidecars then keep running without "
             "the locks.\n\n"
             "With `early-release: main-container`, the pod releases its locks as soon as the containers in the "
             "annotation [`main-container`](#main-container) have exited. All other containers keep running without "
             "the locks.\n\n"
-            "`early-release` needs `restartPolicy: Never`, and makes the pod's containers share one process "
+            "`true` and `main-container` need `restartPolicy: Never`, and make the pod's containers share one process "
             "namespace. If a container exits within 50 ms of its start, Konductor may miss the exit, and releases "
             "the locks at the usual time."
         ),

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from konductor_core.models.gate import Condition
     from konductor_core.values.quantities import Amount
 
-__all__ = ["Acquire", "Arrive", "Coordination", "Target", "Wait", "WaitMode"]
+__all__ = ["WHEN_READY", "Acquire", "Arrive", "Coordination", "Target", "Wait", "WaitMode", "wants_sidecar"]
 
 WaitMode = Literal["init", "schedule"]
 ArriveOn = Literal["success", "completion", "start"]
@@ -31,6 +31,8 @@ PullPolicy = Literal["Always", "IfNotPresent", "Never"]
 
 AFTER_MAIN: Final = Annotation.MAIN_CONTAINER.word
 """The value of `early-release` that does not wait for helper containers."""
+WHEN_READY: Final = "ready"
+"""The value of `early-release` with which a pod holds its leases only until it is ready for the first time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +93,8 @@ class Coordination:
 
     `renews` is false if what the pod acquires only counts as a start, which nothing renews or releases. `hold_until`
     is `job`, or the barrier that ends the pod's hold, with the run in place of a key; empty without a hold.
-    `conditions` are those of `wait-for`, which time out after `conditions_timeout_ms`.
+    `conditions` are those of `wait-for`, which time out after `conditions_timeout_ms`. `early_release` is true if
+    the keeper releases when containers exit. A pod that `releases_when_ready` has no keeper.
     """
 
     inject: bool = True
@@ -118,6 +121,7 @@ class Coordination:
     on_lost: OnLost = "continue"
     early_release: bool = False
     releases_after_main: bool = False
+    releases_when_ready: bool = False
     api: bool = False
     holder: str | None = None
     hold_until: str = ""
@@ -141,6 +145,13 @@ class Coordination:
     def is_unscheduled(self) -> bool:
         """True if the pod waits and acquires before it is scheduled."""
         return self.wait_mode == "schedule" and bool(self.waits or self.acquires)
+
+    @property
+    def no_sidecar_setting(self) -> str:
+        """The annotation and the value for which a pod has no sidecar, as errors name them."""
+        if self.releases_when_ready:
+            return f"{Annotation.EARLY_RELEASE} '{WHEN_READY}'"
+        return f"{Annotation.SIDECAR} 'false'"
 
     def meets_at(self, arrive: Arrive) -> bool:
         """Tell if the pod waits for the others at a barrier at which it arrives: it is a worker of a gang."""
@@ -185,7 +196,9 @@ class Coordination:
         permits = values.count(Annotation.PERMITS, default=1, minimum=1, maximum=COUNT_MAX)
         namespace = values.namespace(Annotation.ACQUIRE_NAMESPACE)
         conditions = values.conditions(Annotation.WAIT_FOR)
-        sidecar = values.flag(Annotation.SIDECAR, default=True)
+        releases_early = values.flag(Annotation.EARLY_RELEASE, AFTER_MAIN, WHEN_READY, default=False)
+        releases_when_ready = values.word(Annotation.EARLY_RELEASE) == WHEN_READY
+        sidecar = wants_sidecar(values)
         wait_mode: WaitMode = values.choice(Annotation.WAIT_MODE, "init", "schedule")
         found = cls(
             conditions=conditions,
@@ -218,7 +231,8 @@ class Coordination:
             is_last_try=values.flag(Annotation.LAST_TRY, default=True),
             run=values.run(Annotation.RUN),
             on_lost=_on_lost(values),
-            early_release=values.flag(Annotation.EARLY_RELEASE, AFTER_MAIN, default=False),
+            early_release=releases_early and not releases_when_ready,
+            releases_when_ready=releases_when_ready,
             releases_after_main=values.word(Annotation.EARLY_RELEASE) == AFTER_MAIN,
             api=values.flag(Annotation.API, default=False),
             holder=values.holder(Annotation.HOLDER),
@@ -230,11 +244,16 @@ class Coordination:
             resources=values.amounts(Annotation.RESOURCES),
         )
         _refuse_unused(values, found)
-        if not sidecar:
+        if releases_when_ready or not sidecar:
             _refuse_containers(values, found)
         _refuse_deadlock(found)
         _refuse_node(found)
         return found
+
+
+def wants_sidecar(values: Values) -> bool:
+    """Return the value of `sidecar`, which `early-release: ready` makes false by default. Raises `InvalidInput`."""
+    return values.flag(Annotation.SIDECAR, default=values.word(Annotation.EARLY_RELEASE) != WHEN_READY)
 
 
 def _containers(values: Values) -> tuple[str, ...] | None:
@@ -326,10 +345,11 @@ def _refuse_unused(values: Values, found: Coordination) -> None:
 def _refuse_containers(values: Values, found: Coordination) -> None:
     """Raise `InvalidInput` for a setting that a pod without added containers cannot have."""
     for annotation, is_asked, reason in (
+        (Annotation.SIDECAR, found.sidecar, "only the controller sees that the pod is ready"),
         (Annotation.WAIT_MODE, values.word(Annotation.WAIT_MODE) == "init", "the pod would wait in an init container"),
         (Annotation.INIT_FIRST, found.init_first, "no container runs before the pod is scheduled"),
         (Annotation.ACQUIRE_FOR, found.acquire_for not in {(), ("*",)}, "the leases cover the whole pod"),
-        (Annotation.TTL, found.ttl_ms, "the leases last until the pod has ended"),
+        (Annotation.TTL, found.ttl_ms, "the leases do not expire (maxHold limits them)"),
         (Annotation.ARRIVE_ON, found.arrive_on == "start", "an init container would arrive"),
         (Annotation.ON_LOST, found.on_lost == "signal", "the sidecar would send the signal (delete-pod works)"),
         (Annotation.EARLY_RELEASE, found.early_release, "the sidecar would watch the app's processes"),
@@ -339,7 +359,7 @@ def _refuse_containers(values: Values, found: Coordination) -> None:
     ):
         if is_asked:
             raise InvalidInput(
-                f"annotation {annotation} {quoted(values[annotation])} does not go with {Annotation.SIDECAR} 'false', "
+                f"annotation {annotation} {quoted(values[annotation])} does not go with {found.no_sidecar_setting}, "
                 f"because {reason}: leave out one of them"
             )
 

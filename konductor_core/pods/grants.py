@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "GRANT_PREFIX",
+    "RELEASED",
     "BoundLease",
     "file_name",
     "grant_annotation",
@@ -22,6 +23,8 @@ __all__ = [
 
 GRANT_PREFIX: Final = f"grant.{GROUP}/"
 """Earlier releases ignore annotations with this prefix."""
+RELEASED: Final = f"{GRANT_PREFIX}released"
+"""Annotation by the controller: the pod has been ready, so that its grants no longer count."""
 _LARGEST: Final = 2**52
 """Tokens and times are smaller. Lua could not count on from a number that is much larger."""
 

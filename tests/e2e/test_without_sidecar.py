@@ -107,3 +107,4 @@ def test_the_controller_may_write_grants_only_to_a_gated_pod_without_a_sidecar(n
     App(namespace, "started").starts()
     assert list(filter(may_write, ("started", "gated", "ordinary"))) == ["gated"]
     assert not may_write("gated", "konductor.io/priority")
+    assert not may_write("started", "grant.konductor.io/released")

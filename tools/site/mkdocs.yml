@@ -32,6 +32,7 @@ nav:
       - docs/tasks/queue-gpu-jobs.md
       - docs/tasks/migrate-once.md
       - docs/tasks/run-one-migration-at-a-time.md
+      - docs/tasks/start-replicas-in-turn.md
       - docs/tasks/elect-a-leader.md
       - docs/tasks/rate-limit.md
       - docs/tasks/keep-cronjobs-apart.md

@@ -28,6 +28,7 @@ from konductor_core.models.storing import Record, encode_status
 from konductor_core.pods.annotations import ENABLED_LABEL
 from konductor_core.values import legacy
 from konductor_core.values.durations import DEFAULT_TTL, to_ms, to_text
+from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import member_name
 from konductor_core.values.process import Owner
 
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
     from konductor_core.controller.observability.faults import Faults
     from konductor_core.controller.watches.view import Resource, View
     from konductor_core.models import Spec
-    from konductor_core.values.identity import ObjectRef
 
 __all__ = ["Restore", "recover"]
 
@@ -133,7 +133,7 @@ class Restore:
             await self._restore_keys(resource, spec, owner)
             state, losses = recover_keyed(resource.status, spec)
         else:
-            state, losses = recover(resource.status, spec)
+            state, losses = recover(self._without_released(resource.key, resource.status), spec)
         if state is None:
             return False
         if bound := self._bound(resource.key):
@@ -162,7 +162,7 @@ class Restore:
             ref = resource.key._replace(key=row["key"])
             # Pods can join the lease of a key as soon as that is back, so the records of its holds come with it.
             holds = [hold for hold in resource.status.get("holds") or [] if hold["lock"] == ref.id]
-            state, losses = recover({**row, "holds": holds}, spec)
+            state, losses = recover({**self._without_released(ref, row), "holds": holds}, spec)
             if losses:
                 log.warning("%s: restored, but %s", ref, losses)
             if state is not None:
@@ -170,6 +170,15 @@ class Restore:
                 within = resource.status["epoch"]
                 flow = recovery.restore(keys_of(ref), spec, resource.own_labels, owner, state, within=within)
                 await self._store.run(flow)
+
+    def _without_released(self, ref: ObjectRef, status: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return a status without the holders whose pods have recorded their release since it was written."""
+        for holder in status.get("holders") or []:
+            pod = self._view.pod(ObjectRef("Pod", holder.get("namespace") or ref.namespace, holder.get("pod", "")))
+            if pod and pod.records_release(ref, holder.get("uid", ""), holder.get("token", 0)):
+                others = [other for other in status["holders"] if other is not holder]
+                status = {**status, "holders": others, "holdersTotal": status.get("holdersTotal", 1) - 1}
+        return status
 
     async def _clean_up(self) -> None:
         """Remove the markers of deleted namespaces once they have no objects."""

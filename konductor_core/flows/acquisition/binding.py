@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import Unavailable
 from konductor_core.flows.acquisition.leases import RETRY
+from konductor_core.flows.acquisition.permits import release_call
 from konductor_core.flows.protocol.steps import CONFIGURED, Call, Clock, Flow, Sleep
 from konductor_core.pods.grants import BoundLease
 from konductor_core.storage.functions import FUNCTIONS
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from konductor_core.storage.keys import ObjectKeys
     from konductor_core.values.process import Owner
 
-__all__ = ["SHORTEST_GRACE", "bind", "bind_patiently"]
+__all__ = ["SHORTEST_GRACE", "bind", "bind_patiently", "release_when_ready"]
 
 SHORTEST_GRACE: Final = 15_000
 """The least time in ms for which a bound lease outlasts a pod that has vanished without its kubelet's report."""
@@ -49,3 +50,12 @@ def bind_patiently(keys: ObjectKeys, holder: str, pod: Owner, grace_ms: int) -> 
             if (yield Clock()) >= end:
                 raise
         yield Sleep(RETRY)
+
+
+def release_when_ready(keys: ObjectKeys, holder: str, token: int, pod: Owner) -> Flow[bool]:
+    """Release the lease with this token for a pod that runs on. Return False if the lease has ended already.
+
+    A program of the pod that has joined the lease keeps it.
+    """
+    answer = yield release_call(keys, holder, token, detail="its pod is ready", member=member_name(pod, ""))
+    return bool(answer.reply[0] == Code.RELEASED)

@@ -39,6 +39,8 @@ class Stop(NamedTuple):
 def stop_after_loss(pod: Pod) -> Stop | None:
     """Decide about a pod that has lost a lease. With None it works on, or a signal is enough, as `on-lost` asks."""
     on_lost, containers = pod.wanted.on_lost, pod.containers
+    if pod.is_bound and pod.lease_use.has_released:  # it has become ready since, and needs no lease
+        return None
     if pod.is_bound and not containers.has_sandbox:  # it has no work to continue, and would start without permits
         return Stop(LEASE_LOST, is_marked=True)
     # A keeper that has restarted may know of no lease: the reboot of a node empties its volume.

@@ -218,6 +218,12 @@ class Pod:
             return False
         return self.is_bound or self.containers.is_initialized or bool(self.lease_use.init)
 
+    def records_release(self, ref: ObjectRef, uid: str, token: int) -> bool:
+        """Tell if the pod records the release of this very lease. Its app may have acquired the object again."""
+        if uid != self.uid or not self.lease_use.is_release_recorded:
+            return False
+        return (ref, token) in zip(self.acquires, (lease.token for lease in self.bound_leases), strict=False)
+
     @property
     def hold(self) -> str:
         """The holder of the pod's hold, as the namespace of its objects knows it; empty if it has none."""

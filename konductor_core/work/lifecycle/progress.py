@@ -4,12 +4,13 @@ from typing import NamedTuple
 
 from konductor_core.pods.annotations import ACQUIRER, RELEASER, SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.grants import RELEASED
 from konductor_core.pods.plan import Custody, Plan, is_sidecar
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, moment_ms
 from konductor_core.values.origins import Origin
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
 from konductor_core.values.shapes import Json
-from konductor_core.work.arrivals.attempts import Attempt, main_phase
+from konductor_core.work.arrivals.attempts import Attempt, is_expiring, main_phase
 
 __all__ = ["LeaseUse", "lease_use", "with_progress"]
 
@@ -18,11 +19,16 @@ class LeaseUse(NamedTuple):
     """`init` is the init container whose turn it is, if that runs under the leases.
 
     A pod that `has_released` is no holder any more. One that `is_acquiring` may have run before its node's reboot.
+
+    A pod with `early-release: ready` `awaits_readiness` from the removal of its gate on. It has released as soon as it
+    is ready, so that nothing stops it any more. Its leases stay in Redis until `is_release_recorded` on the pod.
     """
 
     init: str = ""
     has_released: bool = False
     is_acquiring: bool = False
+    awaits_readiness: bool = False
+    is_release_recorded: bool = False
 
 
 def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
@@ -36,7 +42,13 @@ def lease_use(pod: KubePod, plan: Plan) -> LeaseUse:
     is_gated = {"name": SCHEDULING_GATE} in (pod.spec.get("schedulingGates") or ())
     if is_gated or (plan.custody is not Custody.BOUND and ACQUIRER not in done):
         return LeaseUse(is_acquiring=True)
-    return LeaseUse(init=steps[len(done)] if done != steps else "")
+    if plan.wanted.releases_when_ready:
+        if RELEASED in pod.annotations:
+            return LeaseUse(has_released=True, is_release_recorded=True)
+        # A pod that is stopped before it is ready may be cleaning up, whatever its probes say then.
+        if pod.condition("Ready") and not (pod.is_deleting or pod.has_ended or is_expiring(pod)):
+            return LeaseUse(has_released=True)
+    return LeaseUse(init=steps[len(done)] if done != steps else "", awaits_readiness=plan.wanted.releases_when_ready)
 
 
 def _progress(pod: KubePod, steps: list[str]) -> int:

@@ -43,7 +43,7 @@ def check_pod(plan: Plan, spec: Json) -> None:
         if not wanted.conditions and wanted.sidecar:
             cause, remedy = f"{Annotation.WAIT_MODE} 'schedule'", "take out spec.nodeName, or use init"
         elif not wanted.conditions:
-            cause = f"{Annotation.SIDECAR} 'false'"
+            cause = wanted.no_sidecar_setting
         raise InvalidInput(f"annotation {cause} cannot hold back a pod that names its node: {remedy}")
     if wanted.early_release:
         _check_early_release(spec)
@@ -54,7 +54,8 @@ def _check_early_release(spec: Json) -> None:
     if spec.get("restartPolicy") != "Never" or KubePod({"spec": spec}).may_restart:
         raise InvalidInput(
             f"annotation {Annotation.EARLY_RELEASE} would let a restarted container run without its leases: "
-            "use restartPolicy Never without restart rules, or leave the annotation out"
+            "use restartPolicy Never without restart rules, or leave the annotation out; to lock only until the pod is "
+            "ready, use the value ready"
         )
     if spec.get("hostPID") or spec.get("shareProcessNamespace") is False:
         raise InvalidInput(
@@ -166,6 +167,8 @@ def summary(wanted: Coordination) -> str:
     if wanted.acquires:
         where = f" in namespace {wanted.acquire_namespace}" if wanted.acquire_namespace else ""
         until = {"": "", "job": " until its Job has ended"}.get(wanted.hold_until, f" until {wanted.hold_until}")
+        if wanted.releases_when_ready:
+            until = " until it is ready"
         purpose = f" for {' and '.join(wanted.acquire_for)}" if wanted.acquire_for else ""
         parts.append(f"holds {', '.join(_held(each) for each in wanted.acquires)}{where}{purpose}{until}")
     for kind, verb in _ARRIVING.items():
@@ -193,7 +196,19 @@ def warnings_about(wanted: Coordination, spec: Json) -> list[str]:
     found += unknown_containers(wanted, spec)
     if wanted.releases_after_main and not wanted.main_containers:
         found.append(f"{Annotation.EARLY_RELEASE} waits for all containers: name some in {Annotation.MAIN_CONTAINER}")
+    if wanted.releases_when_ready and not _has_probe(spec):
+        found.append(
+            f"{wanted.no_sidecar_setting} releases as soon as the containers run, so starts can overlap: "
+            "give the app a readinessProbe or a startupProbe"
+        )
     return found
+
+
+def _has_probe(spec: Json) -> bool:
+    """Tell if a probe delays the pod's readiness. The startup probe of a native sidecar passes before the app runs."""
+    if any(container.get("readinessProbe") for container in containers_of(spec)):
+        return True
+    return any(container.get("startupProbe") for container in named(spec, "containers", "spec."))
 
 
 def unknown_containers(wanted: Coordination, spec: Json) -> list[str]:

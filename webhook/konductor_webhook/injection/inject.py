@@ -31,7 +31,7 @@ from konductor_core.pods.annotations import (
     WORK,
     Annotation,
 )
-from konductor_core.pods.coordination import Coordination
+from konductor_core.pods.coordination import Coordination, wants_sidecar
 from konductor_core.pods.doubts import doubts
 from konductor_core.pods.grants import GRANT_PREFIX
 from konductor_core.pods.meshes import PROXIES
@@ -179,7 +179,7 @@ def inject(pod: Json, defaults: Defaults, job: PodJob = NO_JOB) -> Injection:
 def needs_no_redis(annotations: Json) -> bool:
     """Tell if the controller does all for a pod: it has no sidecar, or only `wait-for`. Raises `InvalidInput`."""
     values = Values(annotations)
-    if not values.flag(Annotation.SIDECAR, default=True):
+    if not wants_sidecar(values):
         return Annotation.CONNECT not in values
     return values.keys() - {Annotation.WAIT_TIMEOUT, Annotation.WAIT_MODE, Annotation.STATUS} == {Annotation.WAIT_FOR}
 

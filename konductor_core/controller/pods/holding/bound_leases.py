@@ -35,13 +35,13 @@ class BoundLeases:
     def note(self, pod: Pod, grants: Sequence[BoundLease]) -> None:
         """Record leases that the pod does not show yet. Redis may lose them while the pod's gate is being removed."""
         present = self._view.pod(pod.key)
-        if present and present.uid == pod.uid and not present.ended:
+        if present and present.uid == pod.uid and _may_hold(present):
             self._holders[pod.key] = replace(pod, bound_leases=tuple(grants))
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
-        if after is None or after.ended or (before and before.uid != after.uid):
+        if after is None or not _may_hold(after) or (before and before.uid != after.uid):
             self._holders.pop(key, None)
-        if after and after.bound_leases and not after.ended:
+        if after and after.bound_leases and _may_hold(after):
             self._holders.setdefault(key, after)  # a user's later edit changes no lease
 
     def records(self, key: ObjectRef) -> list[Record]:
@@ -71,3 +71,7 @@ class BoundLeases:
             "grace": max(pod.grace_ms, SHORTEST_GRACE),
             "installation": self._view.installation,
         }
+
+
+def _may_hold(pod: Pod) -> bool:
+    return not pod.ended and not pod.lease_use.is_release_recorded

@@ -177,6 +177,9 @@ class LostLeases:
 
     def lose(self, pod: Pod, key: ObjectRef, cause: str) -> None:
         """Act on the loss of a pod's lease, once."""
+        present = self._pod(pod.uid)
+        if present and present.lease_use.is_release_recorded:  # it has released while Redis was read
+            return
         if key not in self._lost.setdefault(pod.uid, {}):
             self._lost[pod.uid][key] = printable(cause)
             self._queue.add(pod.key)

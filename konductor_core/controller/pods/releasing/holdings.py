@@ -37,6 +37,8 @@ class Holding:
     is_shared: bool = False
     grace_ms: int = 0
     installation: str = ""
+    is_of_program: bool = False
+    """True for the share of a lease that a program in the pod has acquired."""
 
     @property
     def is_shared_name(self) -> bool:
@@ -103,6 +105,7 @@ class Holdings:
                 is_shared=bool(each.members),
                 grace_ms=each.grace_ms or 0,
                 installation="" if each.members else each.installation,  # other members may be of other clusters
+                is_of_program=bool(user.client),
             )
             for each in status.holders
             for user in each.users

@@ -1,10 +1,11 @@
-"""Releases the leases of ended pods.
+"""Releases the leases of ended pods, and of pods that record their own release.
 
 A lease records the uid of its pod. A pod that has ended, was deleted, or was replaced by another of the same name holds
 nothing, once its keeper has stopped. Only known pods of this cluster count: all other leases last for their TTL.
 
 A bound lease has neither a TTL nor a keeper. It ends when the kubelet reports that the containers have stopped, or a
-grace period after the pod has vanished without that report.
+grace period after the pod has vanished without that report. With `early-release: ready`, it ends as soon as
+`ReadyPods` has recorded the release on the pod.
 """
 
 from __future__ import annotations
@@ -22,10 +23,11 @@ from konductor_core.controller.pods.releasing.known_pods import KnownPods
 from konductor_core.controller.watches.view import Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Unavailable
-from konductor_core.flows.acquisition.binding import SHORTEST_GRACE
+from konductor_core.flows.acquisition.binding import SHORTEST_GRACE, release_when_ready
 from konductor_core.flows.maintenance import presence, upkeep
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import PermitStatus
+from konductor_core.values.process import Owner
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -79,7 +81,7 @@ class Reclaim:
         self._vanished: dict[str, float] = {}
         """When each pod with a bound lease was found to have ended without its kubelet's report, by its uid."""
         self._recorded: dict[ObjectRef, set[Holding]] = {}
-        """The leases in the annotations of ended pods. No snapshot need have listed them."""
+        """The leases in the annotations of pods that have ended or released, maybe before any snapshot listed them."""
         self._is_running = False
         self._incomplete: set[ObjectRef] = set()
         self._wanted = asyncio.Event()
@@ -133,9 +135,11 @@ class Reclaim:
 
     def _pod_changed(self, key: ObjectRef, before: Pod | None, after: Pod | None) -> None:
         replaced = before is not None and after is not None and before.uid != after.uid
-        if after is not None and not after.ended and not replaced:
+        had_released = before is not None and before.lease_use.is_release_recorded
+        has_just_released = after is not None and after.lease_use.is_release_recorded and not had_released
+        if after is not None and not (after.ended or replaced or has_just_released):
             return
-        if self._is_running and before and before.bound_leases and not before.ended:
+        if self._is_running and before and before.bound_leases and not before.ended and not had_released:
             self._recorded.setdefault(key, set()).update(self._recorded_by(before))
         if self._holdings.of(key) or key in self._recorded:
             self._queue.add(key)
@@ -147,10 +151,10 @@ class Reclaim:
                 yield Holding(ref, pod.names[ref.namespace], pod.key, pod.uid, grant.token, grace_ms=grace_ms)
 
     def _is_alive(self, holding: Holding) -> bool:
-        """Tell if the holding's pod runs, as far as is known; without a uid, any pod of its name."""
+        """Tell if the holding's pod runs and needs it, as far as is known; without a uid, any pod of its name."""
         pod = self._view.pod(holding.pod)
         if pod is not None:
-            return not pod.ended and holding.uid in {"", pod.uid}
+            return not pod.ended and holding.uid in {"", pod.uid} and not _is_released(holding, pod)
         uid = self._unwatched.get(holding.pod)
         return uid is not None and holding.uid in {"", uid}
 
@@ -216,28 +220,31 @@ class Reclaim:
             self._queue.forget(name)
             return None
         pod = self._view.pod(name)
-        # A pod that has ended never starts again, so the API can add nothing about its own leases.
-        is_settled = pod is not None and pod.ended and all(each.token and each.uid == pod.uid for each in held)
-        if name.name and not is_settled:
+        if name.name and not all(_is_settled(holding, pod) for holding in held):
             body = await self._api.get(name)
             pod = None if body is None else Pod.of(body)
         if pod is not None:
             self._known.add(pod.uid, name)
         if pod is not None and not pod.ended and self._view.pod(name) is None:
             self._unwatched[name] = pod.uid
-        later = []
-        for holding in held:
-            if self._is_unplaced(holding):
-                self._wanted.set()
-            elif holding.request:
-                await self._end_wait(holding, pod)
-            elif self._is_over(holding, pod):
-                later.append(await self._end_lease(holding, pod))
-            else:
-                self._known.keep_noted(holding.key.namespace, holding.uid)
+        later = [await self._end_if_due(holding, pod) for holding in held]
         if not any(later) and self._recorded.get(name) == recorded:
             del self._recorded[name]
         return min(filter(None, later), default=None)
+
+    async def _end_if_due(self, holding: Holding, pod: Pod | None) -> float:
+        """End a lease or a request that its pod no longer needs. Return the seconds until another look, or 0."""
+        if self._is_unplaced(holding):
+            self._wanted.set()
+        elif holding.request:
+            await self._end_wait(holding, pod)
+        elif self._is_over(holding, pod):
+            return await self._end_lease(holding, pod)
+        elif _is_released(holding, pod):
+            await self._release(holding)
+        else:
+            self._known.keep_noted(holding.key.namespace, holding.uid)
+        return 0.0
 
     def _is_over(self, holding: Holding, pod: Pod | None) -> bool:
         """Tell if the pod of a holding is of this cluster and has ended. `pod` is the one that has its name now."""
@@ -270,6 +277,11 @@ class Reclaim:
             log.info("%s: released the lease of %s, because its pod has ended", lease.key, lease.holder)
         return 0.0
 
+    async def _release(self, lease: Holding) -> None:
+        owner = Owner(lease.pod.name, lease.uid)
+        if await self._store.run(release_when_ready(keys_of(lease.key), lease.holder, lease.token, owner)):
+            log.info("%s: released the lease of %s, because its pod is ready", lease.key, lease.holder)
+
     def _grace_left(self, lease: Holding) -> float:
         """Return for how many more seconds the vanished pod of a bound lease may be shutting down."""
         now = asyncio.get_running_loop().time()
@@ -279,3 +291,16 @@ class Reclaim:
         uid = await self._store.run(upkeep.waiter_uid(wait.key.namespace, wait.request))
         if self._is_over(replace(wait, uid=uid), pod):
             await self._store.run(upkeep.abandon(keys_of(wait.key), wait.holder, wait.request))
+
+
+def _is_released(holding: Holding, pod: Pod | None) -> bool:
+    if pod is None or holding.is_of_program:
+        return False
+    return pod.records_release(holding.key, holding.uid, holding.token)
+
+
+def _is_settled(holding: Holding, pod: Pod | None) -> bool:
+    """Tell if the API can add nothing about a lease: neither the end of its pod nor a release is ever taken back."""
+    if pod is None or not holding.token or holding.uid != pod.uid:
+        return False
+    return pod.ended or _is_released(holding, pod)

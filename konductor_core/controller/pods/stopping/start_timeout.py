@@ -55,7 +55,7 @@ class UnstartedHolders:
         known = self._starts.get(key)
         if known and after and after.uid == known.pod.uid and after.is_active and SCHEDULING_GATE in after.gates:
             return
-        if after is None or not after.bound_leases or not after.is_active or after.containers.has_sandbox:
+        if after is None or not _holds_without_sandbox(after):
             if self._starts.pop(key, None):
                 self._queue.forget(key)
         elif known is None or (known.pod.uid, known.pod.node) != (after.uid, after.node):
@@ -85,6 +85,11 @@ class UnstartedHolders:
             if isinstance(status, PermitStatus) and not getattr(status.spec, "window_ms", None):
                 held.append(status)
         return held
+
+
+def _holds_without_sandbox(pod: Pod) -> bool:
+    # After the reboot of its node, a pod that has released may lack a sandbox again.
+    return bool(pod.bound_leases) and pod.relies_on_leases and pod.is_active and not pod.containers.has_sandbox
 
 
 class StuckPods:

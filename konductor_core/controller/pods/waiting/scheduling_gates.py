@@ -13,7 +13,6 @@ import asyncio
 import logging
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from http import HTTPStatus
 from math import inf
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -25,7 +24,7 @@ from konductor_core.controller.watches.view import Pod
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, Missing
+from konductor_core.kube_client import ApiError, Conflict, Missing
 from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGroupStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.grants import BoundLease, grant_annotations
@@ -362,8 +361,7 @@ class SchedulingGates:
             self._add(key)
             return False
         except ApiError as error:
-            # An admission webhook that cannot be called makes the API server answer with 500.
-            if not isinstance(error, ApiUnavailable) or error.status == HTTPStatus.INTERNAL_SERVER_ERROR:
+            if error.is_refusal:
                 self.permits.note_refusal(pod.uid)
                 message = f"has finished waiting, but the API server refuses to remove its scheduling gate: {error}"
                 await self._tell_once(key, pod, "GateRemovalRefused", message)

@@ -1,0 +1,194 @@
+"""Pods with `early-release: ready` hold until their first readiness, and never again."""
+
+import pytest
+
+from konductor_core.controller.pods.holding.lease_audit import BOUND_INTERVAL
+from konductor_core.controller.pods.releasing.reclaim import SWEEP_INTERVAL
+from konductor_core.kube_client import Forbidden
+from tests.controller.rules.gated import is_gated
+from tests.controller.rules.replica import SOON, M, Replica, _without_sockets, lose_data  # noqa: F401 - a fixture
+from tests.controller.rules.test_without_sidecar import EXITED, GATED, RUNNING, S, events, leading, settle
+from tests.controller.rules.world import DELETING, ref
+
+pytestmark = pytest.mark.skipping_loop
+
+READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+UNREADY = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
+REBOOTED = {"status": {"phase": "Pending", "conditions": [], "containerStatuses": []}}
+
+
+async def add(world, *names, **more):
+    """Add replicas, and start those that get the lock."""
+    locks = {} if any(word in more for word in ("acquire_semaphore", "acquire_lease")) else {"acquire_mutex": "m"}
+    for name in names:
+        annotations = {"early_release": "ready", "on_lost": "delete-pod", **locks, **more}
+        world.add_pod(name, GATED, {"spec": {"restartPolicy": "Always"}}, phase="Pending", **annotations)
+        await world.wait(SOON)
+        if not is_gated(world, name):
+            world.change_pod(name, RUNNING)
+
+
+async def change(world, replica, name, *patches, lock=M):
+    for patch in patches:
+        world.change_pod(name, patch)
+    await world.wait(SOON)
+    await settle(replica, lock)
+
+
+def is_recorded(world, name):
+    return "grant.konductor.io/released" in world.pod(name)["metadata"]["annotations"]
+
+
+def assert_left_alone(world):
+    assert (world.deleted(), "LeaseLost" in events(world)) == ([], False)
+
+
+async def test_the_next_pod_starts_when_the_holder_is_ready_and_the_record_comes_first(world):
+    replica, recorded = await leading(world), []
+    await add(world, "a", "b", "c")
+    await world.wait(600)
+    assert (world.holders(M), is_gated(world, "b")) == (["a"], True)
+    world.store.before_flow = lambda flow: "when_ready" in flow.__name__ and recorded.append(is_recorded(world, "a"))
+    await change(world, replica, "a", READY)
+    assert (world.holders(M), is_gated(world, "b"), is_gated(world, "c"), recorded) == (["b"], False, True, [True])
+    ends = [(event.holder, event.detail) for event in world.handle(M).events() if event.type == "released"]
+    assert ends == [("a", "its pod is ready")]
+
+
+async def test_each_of_two_holders_releases_all_its_own_locks(world):
+    replica = await leading(world, S, slots=["x", "y"])
+    await replica.apply(M, keyed=True)
+    for name in "abc":
+        await add(world, name, acquire_semaphore="s", acquire_mutex=f"m/{name}")
+    await change(world, replica, "b", READY, lock=S)
+    assert [world.holders(lock) for lock in (S, f"{M}/a", f"{M}/b")] == [["a", "c"], ["a"], []]
+
+
+async def test_a_moment_of_readiness_counts(world):
+    replica = await leading(world)
+    await add(world, "a", "b")
+    await change(world, replica, "a", READY, UNREADY)
+    assert world.holders(M) == ["b"]
+
+
+async def test_a_standby_records_the_readiness_while_redis_is_down(world):
+    replica = await leading(world)
+    await add(world, "a", "b")
+    await settle(replica)
+    await world.stop()
+    world.store.is_down = True
+    await replica.stand_by()
+    for patch in (READY, UNREADY):
+        world.change_pod("a", patch)
+        await world.wait(SOON)
+    assert (is_recorded(world, "a"), world.holders(M)) == (True, ["a"])
+    await world.stop()
+    world.store.is_down = False
+    await settle(await Replica(world).lead())
+    assert (world.holders(M), is_gated(world, "b")) == (["b"], False)
+
+
+@pytest.mark.parametrize("state", [READY, UNREADY, REBOOTED], ids=["ready", "unready", "rebooted"])
+@pytest.mark.parametrize("event", ["nothing", "new leader", "data loss"])
+async def test_a_pod_that_has_been_ready_never_holds_again_and_is_never_stopped(world, state, event):
+    replica = await leading(world)
+    await add(world, "a", "b", "c")
+    await change(world, replica, "a", READY)
+    await change(world, replica, "b", RUNNING)
+    await change(world, replica, "a", state)
+    if event == "new leader":
+        await world.stop()
+        replica = await Replica(world).lead()
+    elif event == "data loss":
+        await lose_data(world)
+    assert world.holders(M) == ["b"]
+    await replica.reconnect()
+    await world.wait(BOUND_INTERVAL)
+    assert (world.holders(M), is_gated(world, "c")) == (["b"], True)
+    assert_left_alone(world)
+
+
+@pytest.mark.parametrize("host", ["etl", "warehouse"])
+@pytest.mark.parametrize("key", ["", "/eu"])
+async def test_an_outdated_status_does_not_restore_a_released_lock(world, host, key):
+    lock, seen = f"{host}:{M}", set()
+    replica = await leading(world, lock, keyed=bool(key))
+    await add(world, "a", acquire_mutex=f"m{key}", acquire_namespace=host)
+    await settle(replica, lock)
+    world.api.refusals["patch Mutex"] = Forbidden("the status stays", 403)
+    await change(world, replica, "a", READY, lock=lock)
+    assert "uid-a" in str(world.view.resource(ref(lock)).status)
+    world.store.before_flow = lambda _: seen.update(world.redis.keys("*:lease:*"))
+    await lose_data(world, host)
+    assert (seen, world.handle(lock).status().name) == (set(), "m")
+
+
+async def test_a_pod_that_became_ready_without_a_controller_is_not_stopped_for_max_hold(world):
+    replica = await leading(world, maxHold="1m")
+    await add(world, "a")
+    await settle(replica)
+    await world.stop()
+    world.change_pod("a", READY)
+    await world.wait(120)
+    world.api.refusals["patch Pod"] = Forbidden("not yet", 403)
+    await settle(await replica.lead())
+    assert world.holders(M) == ["a"]
+    assert "MaxHoldExceeded" not in {body["reason"] for body in world.events() if "uid-a" in str(body)}
+    assert_left_alone(world)
+
+
+async def test_max_hold_stops_a_pod_that_is_not_ready(world):
+    replica = await leading(world, maxHold="1m")
+    await add(world, "a")
+    await world.wait(61)
+    await settle(replica)
+    assert (world.deleted(), world.holders(M)) == (["uid-a"], ["a"])
+
+
+async def test_a_pod_that_is_deleted_before_it_is_ready_holds_until_it_has_ended(world):
+    replica = await leading(world)
+    await add(world, "a", "b")
+    await change(world, replica, "a", DELETING, READY)
+    assert (world.holders(M), is_recorded(world, "a")) == (["a"], False)
+    await change(world, replica, "a", EXITED)
+    assert world.holders(M) == ["b"]
+
+
+async def test_a_refused_record_releases_nothing_and_is_reported(world):
+    replica = await leading(world)
+    await add(world, "a", "b")
+    world.api.refusals["patch Pod"] = Forbidden("annotations are frozen", 403)
+    await change(world, replica, "a", READY)
+    assert (world.holders(M), "are frozen" in events(world)["ReleaseRefused"]) == (["a"], True)
+    world.api.refusals.clear()
+    await world.wait(10)
+    assert world.holders(M) == ["b"]
+
+
+async def test_a_later_lease_of_the_same_pod_stays(world):
+    replica = await leading(world)
+    await add(world, "a")
+    await change(world, replica, "a", READY)
+    world.hold(M, "a")
+    await settle(replica)
+    await world.wait(2 * SWEEP_INTERVAL)
+    assert world.holders(M) == ["a"]
+
+
+async def test_a_later_pod_of_the_same_name_holds_until_its_own_readiness(world):
+    replica = await leading(world)
+    await add(world, "a")
+    await change(world, replica, "a", READY)
+    await add(world, "a", uid="second")
+    await settle(replica)
+    await world.wait(4 * SWEEP_INTERVAL)
+    assert [lease.uid for lease in world.handle(M).status().holders] == ["second"]
+    await change(world, replica, "a", READY)
+    assert world.holders(M) == []
+
+
+async def test_readiness_releases_nothing_without_the_annotation(world):
+    replica = await leading(world)
+    await add(world, "a", early_release="false", sidecar="false")
+    await change(world, replica, "a", READY)
+    assert (world.holders(M), is_recorded(world, "a")) == (["a"], False)
