@@ -21,6 +21,7 @@ from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRol
 from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.work.arrivals.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
 from konductor_core.work.conditions.revisions import RevisionRef, revision_of
+from konductor_core.work.lifecycle.crashes import crash_before_readiness
 from konductor_core.work.lifecycle.progress import LeaseUse, lease_use, with_progress
 
 if TYPE_CHECKING:
@@ -32,6 +33,8 @@ SHORT_COMMAND: Final = 2_000
 UNDER_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 """Reasons of a waiting container for which the kubelet is at work, as in a slow pull. Any other one is a failure."""
 LONGEST_MESSAGE: Final = 200
+CRASHING: Final = "*"
+"""Stands for all containers that crash before the pod is ready. With a timeout for each, two could take turns."""
 _JOBSET: Final = "jobset.sigs.k8s.io/jobset-name"
 _REVISION_LABELS: Final = {"pod-template-hash": "deployment", "rollouts-pod-template-hash": "rollout"}
 _SANDBOX: Final = "PodReadyToStartContainers"
@@ -41,7 +44,8 @@ class Containers(NamedTuple):
     """The app is the pod's own containers, without its init containers.
 
     The pod `has_sandbox` once its volumes and its network are set up. Until every container of the app `has_started`,
-    `stuck` is the container that fails to start, if one does, and `reason` says why.
+    `stuck` is the container that fails to start, if one does, and `reason` says why. A pod that holds its leases
+    until it is ready has not started before that.
     """
 
     is_initialized: bool = False
@@ -88,6 +92,15 @@ class Containers(NamedTuple):
                 why = ": ".join(filter(None, (waiting["reason"], waiting.get("message", "")[:LONGEST_MESSAGE])))
                 return containers._replace(stuck=name, reason=f"container {name}: {why}")
         return containers
+
+
+def _containers(pod: KubePod, use: LeaseUse) -> Containers:
+    containers = Containers.of(pod, use.init)
+    if not use.awaits_readiness:
+        return containers
+    if containers.has_begun and not containers.stuck and (crash := crash_before_readiness(pod)):
+        containers = containers._replace(stuck=CRASHING, reason=crash)
+    return containers._replace(has_started=False)
 
 
 def _has_started(container: Json) -> bool:
@@ -262,7 +275,7 @@ class Pod:
             labelled=COORDINATED_LABEL in pod.labels,
             can_fail=pod.spec.get("restartPolicy", "Always") != "Always",
             restarts=pod.may_restart,
-            containers=Containers.of(pod, use.init),
+            containers=_containers(pod, use),
             lease_use=use,
             bound_leases=leases,
             attempt=attempt,

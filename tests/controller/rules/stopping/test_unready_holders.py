@@ -1,0 +1,88 @@
+"""A pod with `early-release: ready` that does not become ready."""
+
+import pytest
+
+from tests.controller.rules.releasing.test_ready_pods import READY, UNREADY, add, change
+from tests.controller.rules.replica import M, _without_sockets  # noqa: F401 - a fixture
+from tests.controller.rules.test_without_sidecar import events, leading
+from tests.controller.rules.world import RUNS
+
+pytestmark = pytest.mark.skipping_loop
+
+CRASH = {"terminated": {"exitCode": 3, "reason": "Error"}}
+STATES = {
+    "pulling": {"state": {"waiting": {"reason": "ContainerCreating"}}},
+    "no-image": {"state": {"waiting": {"reason": "ImagePullBackOff"}}},
+    "first-run": {"state": RUNS},
+    "ready": {"state": RUNS, "ready": True},
+    "crashed": {"state": CRASH},
+    "completed": {"state": {"terminated": {"exitCode": 0, "reason": "Completed"}}},
+    "backing-off": {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": CRASH, "restartCount": 1},
+    "second-run": {"state": RUNS, "lastState": CRASH, "restartCount": 1},
+    "recovered": {"state": RUNS, "lastState": CRASH, "restartCount": 1, "ready": True},
+}
+
+
+def in_states(apps, sidecar="", policy="Always"):
+    statuses = [{"name": f"app-{number}", **STATES[state]} for number, state in enumerate(apps.split())]
+    patch = {"spec": {"restartPolicy": policy}, "status": {"containerStatuses": statuses}}
+    if sidecar:
+        patch["spec"]["initContainers"] = [{"name": "proxy", "restartPolicy": "Always"}]
+        patch["status"]["initContainerStatuses"] = [{"name": "proxy", **STATES[sidecar]}]
+    return patch
+
+
+@pytest.mark.parametrize(
+    "patch, is_deleted",
+    [
+        (in_states("first-run"), False),
+        (in_states("crashed"), True),
+        (in_states("backing-off"), True),
+        (in_states("second-run"), True),
+        (in_states("completed"), True),
+        (in_states("completed ready", policy="OnFailure"), False),
+        (in_states("ready backing-off"), True),
+        (in_states("backing-off first-run"), False),
+        (in_states("recovered pulling"), False),
+        (in_states("first-run no-image"), True),
+        (in_states("ready", sidecar="backing-off"), True),
+        (in_states("first-run", sidecar="recovered"), False),
+    ],
+)
+async def test_crashes_count_towards_the_start_timeout_and_a_first_run_is_progress(world, patch, is_deleted):
+    await leading(world)
+    await add(world, "a", "b")
+    world.change_pod("a", patch)
+    await world.wait(55)
+    assert world.deleted() == []
+    await world.wait(10)
+    assert (world.deleted(), world.holders(M)) == (["uid-a"] * is_deleted, ["a"])
+
+
+async def test_containers_that_crash_in_turn_share_one_timeout(world):
+    await leading(world)
+    await add(world, "a", "b")
+    for states in ["crashed ready", "recovered backing-off"] * 2:
+        world.change_pod("a", in_states(states))
+        await world.wait(17)
+    assert (world.deleted(), "container app-1: exit code 3" in events(world)["StartTimedOut"]) == (["uid-a"], True)
+
+
+async def test_a_crashing_pod_stays_until_another_needs_its_lock(world):
+    await leading(world)
+    await add(world, "a")
+    world.change_pod("a", in_states("backing-off"))
+    await world.wait(120)
+    assert world.deleted() == []
+    await add(world, "b")
+    await world.wait(5)
+    assert world.deleted() == ["uid-a"]
+
+
+async def test_crashes_after_the_first_readiness_stop_nothing(world):
+    replica = await leading(world)
+    await add(world, "a", "b", "c")
+    await change(world, replica, "a", in_states("crashed"), in_states("recovered"), READY)
+    await change(world, replica, "a", UNREADY, in_states("backing-off"))
+    await world.wait(120)
+    assert world.deleted() == []
