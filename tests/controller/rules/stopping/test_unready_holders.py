@@ -65,7 +65,7 @@ async def test_containers_that_crash_in_turn_share_one_timeout(world):
     for states in ["crashed ready", "recovered backing-off"] * 2:
         world.change_pod("a", in_states(states))
         await world.wait(17)
-    assert (world.deleted(), "container app-1: exit code 3" in events(world)["StartTimedOut"]) == (["uid-a"], True)
+    assert (world.deleted(), "app-1 exited with code 3" in events(world)["StartTimedOut"]) == (["uid-a"], True)
 
 
 async def test_a_crashing_pod_stays_until_another_needs_its_lock(world):
