@@ -54,6 +54,7 @@ from konductor_core.controller.pods.reporting.open_barriers import OpenBarriers
 from konductor_core.controller.pods.reporting.pod_failures import PodFailures
 from konductor_core.controller.pods.reporting.pod_origins import PodOrigins
 from konductor_core.controller.pods.reporting.redis_outage import RedisOutage
+from konductor_core.controller.pods.reporting.start_progress import StartProgress
 from konductor_core.controller.pods.stopping.start_timeout import UnstartedHolders
 from konductor_core.controller.pods.stopping.stop_requests import StopRequests
 from konductor_core.controller.pods.waiting.scheduling_gates import SchedulingGates
@@ -191,6 +192,7 @@ class Controller:
         self.holds = Holds(view, api, store, self.ledger, self.faults)
         self.stop_requests = StopRequests(view, api, notices)
         self.pod_failures = PodFailures(view, store, notices)
+        self.start_progress = StartProgress(view, self.stalls)
         self.pod_origins = PodOrigins(view, store)
         self.conditions = PodConditions(view, api, store, notices, self.facts, on_end=self.pod_origins.note_waits)
         self.scheduling_gates = SchedulingGates(
@@ -376,7 +378,7 @@ class Controller:
 
     def _observe_status(self, key: ObjectRef, status: Status | None) -> None:
         """Pass a snapshot to all parts that use them. Those of keys concern only leases, waits and arrivals."""
-        self.stalls.note(key, status)
+        self.start_progress.note(key, status)
         self.arrivals.note(key, status)
         self.holds.note(key, status)
         self.stop_requests.note(key, status)

@@ -2,6 +2,9 @@
 
 Progress is an arrival, a member that is done, a condition that is met, or a grant. The durations grow by themselves
 between two snapshots, so that an idle Redis does not hide a wait.
+
+Among pods with `early-release: ready`, progress is a holder that becomes ready. Konductor deletes broken holders, and
+their replacements queue again, so their grants would hide that no pod ever starts.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ class _Wait:
     since: float
     stalled_since: float
     is_excused: bool
+    awaits_readiness: bool
 
 
 class Stalls:
@@ -53,8 +57,11 @@ class Stalls:
         self._undefined: dict[str, dict[ObjectRef, float]] = {}
         self._deadlocked: dict[str, set[ObjectRef]] = {}
 
-    def note(self, key: ObjectRef, status: Status | None) -> None:
-        """Take over the waits of a snapshot, or forget those of an object that is gone."""
+    def note(self, key: ObjectRef, status: Status | None, *, awaits_readiness: bool = False) -> None:
+        """Take over the waits of a snapshot, or forget those of an object that is gone.
+
+        An object `awaits_readiness` if all its holders release when they are ready.
+        """
         if status is None or not _waiting(status):
             self._waits.pop(key, None)
             return
@@ -62,9 +69,20 @@ class Stalls:
         since = now - _age(status, _oldest(status))
         if before is None:
             stalled_since = max(since, now - _age(status, _last_progress(status)))
+        elif before.progress == progress:
+            stalled_since = before.stalled_since
+            awaits_readiness |= before.awaits_readiness  # the holder's pod may be gone by now
+        elif before.awaits_readiness and awaits_readiness:
+            stalled_since = before.stalled_since
         else:
-            stalled_since = before.stalled_since if before.progress == progress else now
-        self._waits[key] = _Wait(progress, since, stalled_since, self._is_excused(key, status))
+            stalled_since = now
+        is_excused = self._is_excused(key, status, awaits_readiness=awaits_readiness)
+        self._waits[key] = _Wait(progress, since, stalled_since, is_excused, awaits_readiness)
+
+    def note_ready(self, key: ObjectRef) -> None:
+        """Count it as progress that a holder of an object has become ready."""
+        if key in self._waits:
+            self._waits[key].stalled_since = self._clock()
 
     def note_undefined(self, namespace: str, waited: Mapping[ObjectRef, float]) -> None:
         """Take over the objects of a namespace that do not exist, and for how many seconds each was waited for."""
@@ -119,9 +137,11 @@ class Stalls:
         waits = [(key, wait.since) for key, wait in self._waits.items() if key.namespace == namespace]
         return [key for key, since in waits if since <= start and not self._is_standby(key)]
 
-    def _is_excused(self, key: ObjectRef, status: Status) -> bool:
+    def _is_excused(self, key: ObjectRef, status: Status, *, awaits_readiness: bool) -> bool:
         """Tell if a pause will end by itself, or if the waiters stand by and can take over."""
-        return resumes_by_itself(status) if is_paused(status) else self._is_standby(key)
+        if is_paused(status):
+            return resumes_by_itself(status)
+        return self._is_standby(key) and not awaits_readiness
 
     def _is_standby(self, key: ObjectRef) -> bool:
         """Tell if the waiters of an object stand by on purpose, to take over when its holder ends."""

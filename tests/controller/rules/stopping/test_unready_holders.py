@@ -4,8 +4,8 @@ import pytest
 
 from tests.controller.rules.releasing.test_ready_pods import READY, UNREADY, add, change
 from tests.controller.rules.replica import M, _without_sockets  # noqa: F401 - a fixture
-from tests.controller.rules.test_without_sidecar import events, leading
-from tests.controller.rules.world import RUNS
+from tests.controller.rules.test_without_sidecar import RUNNING, events, leading, settle
+from tests.controller.rules.world import RUNS, ref
 
 pytestmark = pytest.mark.skipping_loop
 
@@ -86,3 +86,24 @@ async def test_crashes_after_the_first_readiness_stop_nothing(world):
     await change(world, replica, "a", UNREADY, in_states("backing-off"))
     await world.wait(120)
     assert world.deleted() == []
+
+
+@pytest.mark.parametrize("kind, spec", [("mutex", {}), ("lease", {}), ("semaphore", {"permits": 1})])
+@pytest.mark.parametrize("end, minutes", [("ready", 0), ("Succeeded", 0), ("Failed", 4), ("vanished", 4)])
+async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kind, spec, end, minutes):
+    lock = f"{kind}/m"
+    replica = await leading(world, lock, **spec)
+    replica.controller.stalls._clock = lambda: world.now
+    await add(world, *"abcd", **{f"acquire_{kind}": "m"})
+    await settle(replica, lock)
+    for name in "ab":
+        world.change_pod(name, RUNNING)
+        await world.wait(90)
+        if end == "vanished":
+            world.remove_pod(name)
+        else:
+            world.change_pod(name, READY if end == "ready" else {"status": {"phase": end}})
+        await settle(replica, lock)
+        await world.wait(31)
+        await settle(replica, lock)
+    assert (world.holders(lock), replica.controller.stalls.stalled()[ref(lock)] // 60) == (["c"], minutes)
