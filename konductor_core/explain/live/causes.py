@@ -308,7 +308,11 @@ def _described_object(graph: WaitGraph, root: Root, first: Closed, others: list[
         age = about(max(0, graph.now_ms - min(held.lease.since_ms for held in others)))
         cap = "" if first.at_cap is None else f", so namespace {first.at_cap or ref.namespace} is at its cap"
         held = f"have held {ref.id} for up to" if names[1:] else f"has held {ref.id} for"
-        return f"{sentences.named(names)} {held} {age}{cap}"
+        text = f"{sentences.named(names)} {held} {age}{cap}"
+        if unready := sorted(held.holder for held in others if graph.awaits_readiness(held)):
+            subject = "" if unready == names and not cap else f"{sentences.named(unready)} "
+            text += f", and {subject}{'are' if unready[1:] else 'is'} not ready yet"
+        return text
     if root.type == "superseded" and isinstance(gate := graph.statuses[ref], GateStatus):
         targets = [check.ref.relative_to(ref.namespace) for check in gate.checks if check.is_superseded]
         if targets:

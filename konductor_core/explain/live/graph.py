@@ -404,6 +404,14 @@ class WaitGraph:
                 moments.append(origin.created_ms if origin.created_ms > held.lease.since_ms else 0)
         return Vanished(held, max(moments)) if moments and all(moments) and not held.lease.hold else None
 
+    def awaits_readiness(self, held: Held) -> bool:
+        """Tell if a lease ends as soon as its pod is ready."""
+        origin = self.origins.pods.get(held.actor)
+        if origin is None or origin.uid != held.lease.uid or not origin.is_live:
+            return False
+        home = held.lease.namespace or held.ref.namespace
+        return origin.awaits_readiness and held.ref.relative_to(home) in origin.locks
+
     def suspended_for(self, ref: ObjectRef) -> list[SuspendedJob]:
         """Return the suspended Jobs that have yet to arrive at a barrier or a wait group."""
         status = self.statuses.get(ref)

@@ -232,7 +232,7 @@ def _until(graph: WaitGraph, held: Held) -> str:
     if held.end:
         return f"it is kept until {held.end}" + ("" if lease.members else ", although none of its pods runs now")
     if lease.expires_ms is None:
-        return _without_ttl(held)
+        return "it releases when its pod is ready" if graph.awaits_readiness(held) else _without_ttl(held)
     left = about(max(0, lease.expires_ms - graph.now_ms))
     return f"the lease expires in {left}, " + ("and was renewed so far" if held.renewed else "unless it is renewed")
 

@@ -69,7 +69,7 @@ def _has_succeeded(status: Json) -> bool:
 
 def with_progress(origin: Origin, pod: KubePod, wanted: Coordination, use: LeaseUse) -> Origin:
     """Return the origin of a pod with the times and the result that its status has. Histories outlast the pod."""
-    origin = origin._replace(started_ms=_started_ms(pod))
+    origin = origin._replace(started_ms=_started_ms(pod), awaits_readiness=use.awaits_readiness)
     if use.has_released:
         origin = origin._replace(released_early=tuple(acquire.ref(pod.namespace).id for acquire in wanted.acquires))
     if main_phase(pod, wanted.main_containers) not in ENDED_PHASES:

@@ -53,6 +53,8 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
     if held.is_of_unknown_pod:
         pods = []  # kubectl would find none, or another one of that name
     pods = [pod for pod in pods if not graph.origins.is_gone(holder_in(graph.namespace, namespace, pod))]
+    if pods and graph.awaits_readiness(held):
+        yield Remedy(f"see why {held.holder} is not ready", kubectl(namespace, "describe", "pod", pods[0]), "inspect")
     if pods and when:
         yield Remedy(f"see what {held.holder} does", kubectl(namespace, "logs", f"pod/{pods[0]}"), "logs")
     if held.end and held.end.uid:

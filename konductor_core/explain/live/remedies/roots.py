@@ -35,6 +35,7 @@ from konductor_core.models import (
     WaitGroupStatus,
 )
 from konductor_core.models.failures import command_line
+from konductor_core.values.guests import holder_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -71,7 +72,7 @@ def remedies_of(graph: WaitGraph, root: Root, evidence: Sequence[Any], behind: I
         case "room":
             yield from _of_shortage(namespace, first)
         case "start":
-            yield from _of_start(namespace, root.name, behind)
+            yield from _of_start(graph, namespace, root.name, behind)
         case "suspended" | "finished":
             yield from _of_idle_work(root)
         case "held":
@@ -136,11 +137,16 @@ def _of_webhook(namespace: str, obstacle: Obstacle) -> Iterator[Remedy]:
     yield Remedy(text, command and f'{command} --overwrite retried-at="$(date +%s)"', is_partial=True)
 
 
-def _of_start(namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:
+def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]) -> Iterator[Remedy]:
     yield Remedy("see why it cannot start", kubectl(namespace, "describe", "pod", pod), "inspect")
+    origin = graph.origins.pods.get(holder_in(graph.namespace, namespace, pod))
+    if origin and origin.awaits_readiness and origin.started_ms:
+        yield Remedy("read its log", kubectl(namespace, "logs", f"pod/{pod}", "--all-containers"), "logs")
     if any(isinstance(node, Wait) and node.place for node in behind):
         yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod))
-    yield Remedy("create what the pod lacks, or correct its template and replace its Job")
+    is_of_app = origin is not None and origin.kind != "Job" and bool(origin.owners)
+    again = "apply it" if is_of_app else "replace its Job"
+    yield Remedy(f"create what the pod lacks, or correct its template and {again}")
 
 
 def _of_idle_work(root: Root) -> Iterator[Remedy]:

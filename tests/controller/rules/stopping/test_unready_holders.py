@@ -9,7 +9,7 @@ from tests.controller.rules.world import RUNS, ref
 
 pytestmark = pytest.mark.skipping_loop
 
-CRASH = {"terminated": {"exitCode": 3, "reason": "Error"}}
+CRASH = {"terminated": {"exitCode": 3, "reason": "Error", "startedAt": "2027-01-15T08:00:00Z"}}
 STATES = {
     "pulling": {"state": {"waiting": {"reason": "ContainerCreating"}}},
     "no-image": {"state": {"waiting": {"reason": "ImagePullBackOff"}}},
@@ -107,3 +107,20 @@ async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kin
         await world.wait(31)
         await settle(replica, lock)
     assert (world.holders(lock), replica.controller.stalls.stalled()[ref(lock)] // 60) == (["c"], minutes)
+
+
+@pytest.mark.parametrize(
+    "host, state, words",
+    [
+        ("etl", "first-run", ["and is not ready yet", "it releases when its pod is ready", "describe pod a"]),
+        ("warehouse", "first-run", ["and is not ready yet", "describe pod a"]),
+        ("etl", "backing-off", ["a cannot start: container app-0 exited with code 3", "logs pod/a"]),
+    ],
+)
+async def test_explain_names_the_holder_that_is_not_ready(world, host, state, words):
+    await leading(world, f"{host}:{M}")
+    await add(world, "a", "b", acquire_namespace=host)
+    world.change_pod("a", in_states(state))
+    await world.wait(10)
+    told = str(world.k.in_namespace(host).explain(M).to_dict())
+    assert [word for word in words if word not in told] == [], told
