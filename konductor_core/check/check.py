@@ -57,6 +57,7 @@ _DOUBTS: Final = (
     holds.timeout_in_queue,
     holds.behind_own_hold,
     locks.unfinished_rollouts,
+    locks.unlimited_starts,
     conflicts.replaced_forever,
     conflicts.skipped_arrivals,
     wait_for.selected_without_run,

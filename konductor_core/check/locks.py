@@ -8,9 +8,12 @@ from typing import TYPE_CHECKING
 
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
 from konductor_core.check.holds import members_of_holds, orders_in_holds
+from konductor_core.check.parts import items_in
 from konductor_core.check.reach import cap, capacity, largest, share
 from konductor_core.explain.live.sentences import named
+from konductor_core.models import LockSpec, SemaphoreSpec
 from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.coordination import WHEN_READY
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
 
@@ -32,6 +35,7 @@ __all__ = [
     "standby_replicas",
     "too_few_permits",
     "unfinished_rollouts",
+    "unlimited_starts",
 ]
 
 
@@ -119,6 +123,22 @@ def unfinished_rollouts(search: Search) -> None:
         search.pipeline.warn(workload.part, step.word, [text])
 
 
+def unlimited_starts(search: Search) -> None:
+    """Warn of a lock that a pod which never becomes ready would keep for ever."""
+    for workload in search.pipeline.workloads:
+        for acquire in workload.wanted.acquires if workload.wanted.releases_when_ready else ():
+            ref = acquire.ref(workload.ref.namespace).parent
+            spec = search.pipeline.objects.get(ref)
+            if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # a start leaves its window by itself
+                continue
+            if isinstance(spec, SemaphoreSpec | LockSpec) and not spec.max_hold_ms:
+                text = (
+                    f"{workload.ref.id} holds {workload.name_of(ref)} until it is ready, so a pod that hangs keeps "
+                    f"others from starting: give {workload.name_of(ref)} a maxHold"
+                )
+                search.pipeline.warn(workload.part, Annotation.EARLY_RELEASE, [text])
+
+
 def standby_replicas(pipeline: Pipeline) -> Iterator[tuple[Workload, Step, str]]:
     """Find a Deployment that is available although some replicas wait for ever. Yield its step and a warning.
 
@@ -144,11 +164,16 @@ def _exec_remedy(ref: ObjectRef, permits: int = 1) -> str:
 
 
 def _scope_remedy(ref: ObjectRef, *holders: Workload) -> str:
-    """Return the end of a finding about a lock of annotations that only init containers may need; else nothing."""
+    """Return the end of a finding about a lock of annotations that only a pod's start may need; else nothing."""
     for holder in holders:
-        if holder.has_init_work and any(lock.ref(holder.ref.namespace) == ref for lock in holder.wanted.acquires):
+        if all(lock.ref(holder.ref.namespace) != ref for lock in holder.wanted.acquires):
+            continue
+        if holder.has_init_work:
             also = "" if holder.wanted.sidecar else f", and leave out {Annotation.SIDECAR}"
             return f"; if only init containers need it, list just those in {Annotation.ACQUIRE_FOR}{also}"
+        apps = items_in(holder.pod_spec, "containers")
+        if ref.kind != Kind.LEASE and any(app.get("readinessProbe") for app in apps):  # a Lease elects a leader
+            return f"; if only the start needs it, add {Annotation.EARLY_RELEASE}: {WHEN_READY}"
     return ""
 
 

@@ -11,7 +11,7 @@ from konductor_core.check.commands import PROGRAM, steps_of, unseen
 from konductor_core.check.parts import Json, Part, annotations_of, items_in, list_in, mapping_in, whole_in
 from konductor_core.check.pipeline import Pipeline
 from konductor_core.check.selectors import Selections
-from konductor_core.check.steps import Step, planned
+from konductor_core.check.steps import Step, planned, release
 from konductor_core.check.templates import REPLICATED, PodTemplate, job_labels, pod_counts, templates_in
 from konductor_core.check.workloads import Workload
 from konductor_core.errors import InvalidInput
@@ -143,6 +143,9 @@ def _workload(pipeline: Pipeline, ref: ObjectRef, part: Part, found: PodTemplate
     apps = _commands(pipeline, items_in(spec, "containers"), ref.namespace)
     if len(items_in(spec, "containers")) > 1:  # they run side by side: no wait keeps another from arriving
         apps.sort(key=lambda step: step.blocks)
+    if wanted.releases_when_ready:
+        # An app that waits for others may become ready only after that wait.
+        first.append(release(wanted, ref.namespace, sure=not any(step.blocks for step in apps)))
     if wanted.api:
         pipeline.note_opaque()
     steps = tuple(replace(step, run=wanted.run) for step in (*first, *apps, *end))

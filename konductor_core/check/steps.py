@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
 
-__all__ = ["Step", "Verb", "planned"]
+__all__ = ["Step", "Verb", "planned", "release"]
 
 Verb = Literal[
     "wait", "acquire", "release", "arrive", "open", "define", "pause", "delay", "resume", "refused", "doubted"
@@ -88,11 +88,16 @@ def planned(plan: Plan, namespace: str, steps_of: Callable[[Json], list[Step]]) 
         elif step is LeaseStep.ACQUIRE:
             steps.append(_acquire(wanted, namespace))
         elif step is LeaseStep.END_INIT and plan.releases_after_init:
-            acquire = _acquire(wanted, namespace)
-            steps.append(Step("release", dict.fromkeys(acquire.objects, 0), acquire.word))
+            steps.append(release(wanted, namespace))
         elif not isinstance(step, LeaseStep):
             steps += steps_of(step)
     return steps, [_arrival(arrive, wanted, namespace) for arrive in plan.end]
+
+
+def release(wanted: Coordination, namespace: str, *, sure: bool = True) -> Step:
+    """Return the step that releases what a pod's annotations acquire."""
+    acquire = _acquire(wanted, namespace)
+    return Step("release", dict.fromkeys(acquire.objects, 0), acquire.word, sure=sure)
 
 
 def _arrival(arrive: Arrive, wanted: Coordination, namespace: str) -> Step:

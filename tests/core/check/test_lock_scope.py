@@ -146,3 +146,50 @@ def test_replicas_that_all_need_a_lease_are_told_once_how_to_elect_a_leader():
 def test_init_first_runs_before_the_waits(first, is_stuck):
     worker = task("worker", init("announce", "koncli barrier arrive up"), wait_barrier="up", **first)
     assert bool(checked(konductor("Barrier", "up", expected=1), worker).findings) == is_stuck
+
+
+LIMITED = konductor("Mutex", "m", maxHold="10m")
+UNTIL_READY = {"acquire_mutex": "m", "early_release": "ready"}
+
+
+def probed(workload, **more):
+    spec = workload["spec"]["template"]["spec"]
+    spec["containers"] = [spec["containers"][0] | {"readinessProbe": {"tcpSocket": {"port": 80}}, **more}]
+    return workload
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_replicas_that_release_when_ready_are_fine(kind, replicas):
+    workload = probed(shop(init("fetch"), kind=kind, replicas=replicas, **UNTIL_READY))
+    report = checked(LIMITED, workload, task("later", acquire_mutex="m", wait_for=f"{kind.lower()}/shop"))
+    assert (report.findings, report.warnings, report.answer) == ((), (), "fine")
+    assert check_alone(workload) == []
+
+
+@pytest.mark.parametrize(
+    "lock, workload, text",
+    [
+        (MUTEX, probed(shop(**UNTIL_READY)), "give mutex/m a maxHold"),
+        (
+            konductor("Semaphore", "s", permits=2, keyed=True),
+            probed(shop(acquire_semaphore="s/eu", early_release="ready")),
+            "give semaphore/s a maxHold",
+        ),
+        (LIMITED, shop(**UNTIL_READY), "give the app a readinessProbe"),
+        (konductor("Mutex", "m", maxHold="1m", onConflict="KeepNewest"), probed(shop(**UNTIL_READY)), "use Queue"),
+    ],
+)
+def test_a_release_when_ready_is_warned_of_what_it_lacks(lock, workload, text):
+    (warning,) = checked(lock, workload).warnings
+    assert text in warning
+
+
+def test_replicas_that_may_become_ready_only_together_are_not_fine():
+    workload = probed(shop(**UNTIL_READY), command=["koncli", "barrier", "arrive", "b", "--wait"])
+    assert checked(LIMITED, konductor("Barrier", "b", expected=3), workload).answer == "unknown"
+
+
+def test_replicas_with_a_probe_that_keep_their_lock_are_told_of_the_release_when_ready():
+    (finding,) = check_alone(probed(shop(acquire_mutex="m")))
+    assert finding.endswith("konductor.io/early-release: ready")
