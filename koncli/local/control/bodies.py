@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 from koncli.local.pods.pod import FAILED
 from koncli.local.workloads.jobs import COMPLETE
 from konductor_core.pods.annotations import STOPPED
+from konductor_core.pods.coordination import WHEN_READY
+from konductor_core.pods.grants import RELEASED
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.kube_objects import JOB_NAME, JOB_UID
 
@@ -65,7 +67,7 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
             "name": pod.name,
             "namespace": pod.identity.namespace,
             "uid": pod.identity.uid,
-            "annotations": {**pod.spec.annotations, **({STOPPED: pod.stop_mark} if pod.stop_mark else {})},
+            "annotations": _annotations(pod),
             "ownerReferences": [] if is_bare else [{**pod.identity.owner, **job, "controller": True}],
             "creationTimestamp": _time(pod.started),
             "deletionTimestamp": _time(pod.ended or time.monotonic()) if pod.interrupted else None,
@@ -84,6 +86,15 @@ def pod_body(pod: Pod, *, is_bare: bool = False) -> dict[str, Any]:
     }
 
 
+def _annotations(pod: Pod) -> dict[str, str]:
+    annotations = dict(pod.spec.annotations)
+    if pod.stop_mark:
+        annotations[STOPPED] = pod.stop_mark
+    if pod.has_released:
+        annotations[RELEASED] = WHEN_READY
+    return annotations
+
+
 def _container(container: Container) -> dict[str, Any]:
     return {
         "name": container.name,
@@ -96,7 +107,7 @@ def _container(container: Container) -> dict[str, Any]:
 
 
 def _container_status(run: ContainerRun) -> dict[str, Any]:
-    status = {"name": run.container.name, "restartCount": run.restarts}
+    status = {"name": run.container.name, "restartCount": run.restarts, "ready": run.ready}
     start = {} if run.started is None else {"startedAt": _time(run.started)}
     if run.exit is None:  # it is waiting or running
         return {**status, "state": {run.phase: start}}

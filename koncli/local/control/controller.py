@@ -83,8 +83,13 @@ class LocalController:
                 await self._k.driver.run(origins.publish(namespace, {name: seen.origin_in(namespace)}))
 
     async def _publish_start(self, pod: Pod, ended: asyncio.Event) -> None:
+        await self._publish_when(lambda: pod.app_started is not None, pod, ended)
+        if pod.spec.coordination.releases_when_ready:
+            await self._publish_when(lambda: pod.has_released, pod, ended)
+
+    async def _publish_when(self, is_due: Callable[[], bool], pod: Pod, ended: asyncio.Event) -> None:
         while not ended.is_set():
-            if pod.app_started is not None:
+            if is_due():
                 await self._publish(pod)
                 return
             with suppress(TimeoutError):

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core import __version__
 from konductor_core.pods.annotations import RUN_DIRECTORY, Annotation
+from konductor_core.pods.coordination import WHEN_READY
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.values.kube_objects import JOB_INDEX
 from konductor_core.values.shapes import mapping, named
@@ -117,8 +118,12 @@ def _inject_with_keeper(pod: Mapping[str, Any], job: PodJob) -> Mapping[str, Any
         Annotation.WAIT_MODE: "schedule",
         Annotation.ACQUIRE_FOR: ",".join(plan.acquire_for),
         Annotation.ON_LOST: injection.wanted.on_lost,  # acquire-for would change the default
+        Annotation.EARLY_RELEASE: "false",
     }
-    return inject(_with_annotations(pod, equivalent), _DEFAULTS, job).pod
+    injected = inject(_with_annotations(pod, equivalent), _DEFAULTS, job).pod
+    if injection.wanted.releases_when_ready:  # the runner releases, by stopping the keeper
+        return _with_annotations(injected, {Annotation.SIDECAR: "false", Annotation.EARLY_RELEASE: WHEN_READY})
+    return injected
 
 
 def _local_args(args: Sequence[str]) -> list[str]:

@@ -16,7 +16,7 @@ from koncli.local.containers.isolation import NOT_RUNNABLE
 from koncli.local.containers.probes import Prober
 from koncli.local.containers.process import Exit, Process
 from konductor_core.errors import KonductorError
-from konductor_core.pods.annotations import ACQUIRER
+from konductor_core.pods.annotations import ACQUIRER, KEEPER
 from konductor_core.pods.plan import Plan
 from konductor_core.values.durations import to_text
 
@@ -99,6 +99,8 @@ class Pod:
         """True if Konductor has deleted it."""
         self.stop_mark = ""
         """Its annotation `stopped`: why Konductor has deleted or signalled it."""
+        self.has_released = False
+        """True once a pod with `early-release: ready` has been ready."""
         self.started: float | None = None
         self.ended: float | None = None
         self.containers = {each.name: ContainerRun(each) for each in spec.containers}
@@ -154,7 +156,7 @@ class Pod:
     def ready(self) -> bool:
         """True while all its app containers and sidecars run and pass their readiness probes."""
         runs = [run for run in self.containers.values() if run.container in self.spec.apps or run.container.sidecar]
-        return self.phase == RUNNING and not self.stopping and all(run.ready for run in runs)
+        return self.phase == RUNNING and not self.stopping and all(run.ready or self._is_dismissed(run) for run in runs)
 
     @property
     def has_worked(self) -> bool:
@@ -294,7 +296,7 @@ class Pod:
 
     async def _run_sidecar(self, run: ContainerRun) -> None:
         try:
-            while await self._once(run) is not None and await self._back_off(run):
+            while await self._once(run) is not None and not self._is_dismissed(run) and await self._back_off(run):
                 pass
         finally:
             run.has_started.set()  # also after an unexpected error, or the pod would wait for ever
@@ -349,6 +351,7 @@ class Pod:
 
         def on_ready(ready: bool) -> None:  # noqa: FBT001 - a callback
             run.ready = ready
+            self._release_if_ready()
             self._events.changed()
 
         def say(text: str) -> None:
@@ -362,6 +365,16 @@ class Pod:
         if why:
             say(why)
             await self._end(container.name, process)
+
+    def _release_if_ready(self) -> None:
+        """Carry out `early-release: ready`. The keeper releases the pod's leases when it is stopped."""
+        if self.spec.coordination.releases_when_ready and self.ready and not self.has_released:
+            self.has_released = True
+            if keeper := self._running.get(KEEPER):
+                keeper.signal(signal.SIGTERM)
+
+    def _is_dismissed(self, run: ContainerRun) -> bool:
+        return self.has_released and run.container.name == KEEPER
 
     def _launcher(self, container: Container) -> Launcher:
         """Return a function that makes launches of commands in the surroundings of a started container."""

@@ -100,3 +100,28 @@ def test_a_pod_without_a_sidecar_keeps_its_on_lost_and_waits_unscheduled(tmp_pat
 def test_a_pod_without_a_sidecar_is_refused_as_in_a_cluster(tmp_path):
     with pytest.raises(InvalidInput, match="does not go with"):
         unstarted_pod(tmp_path, acquire_mutex="m", sidecar="false", ttl="1m")
+
+
+def starting_in_turn(folder, start, **annotations):
+    """Replicas that run `start` in their entrypoint."""
+    probe = {"exec": {"command": ["sh", "-c", f"test -e {folder}/$HOSTNAME"]}, "periodSeconds": 1}
+    script = f"cd {folder}; {start} && touch $HOSTNAME && exec sleep 300"
+    made = deployment("shop", script, container={"readinessProbe": probe}, deployment={"replicas": 2})
+    return annotated(made, acquire_mutex="m", early_release="ready", **annotations)
+
+
+def test_replicas_start_in_turn_and_release_when_they_are_ready(local):
+    replicas = starting_in_turn(local.folder, "echo begin >> starts; sleep 1; echo end >> starts", on_lost="delete-pod")
+    later = annotated(job("backup", "true"), acquire_mutex="m", wait_for="deployment/shop")
+    result = local.run(konductor("Mutex", "m", maxHold="10m"), replicas, later)
+    assert result.code == 0, result
+    assert (local.folder / "starts").read_text().split() == ["begin", "end"] * 2
+    assert [word for word in ("restarting", "has lost", "still held") if word in result.out] == [], result
+
+
+def test_a_replica_that_crashes_before_it_is_ready_gives_way(local):
+    only_first_pod_fails = "test -e first || echo $HOSTNAME > first; ! grep -q $HOSTNAME first"
+    replicas = starting_in_turn(local.folder, only_first_pod_fails, start_timeout="1s")
+    result = local.run(konductor("Mutex", "m", maxHold="10m"), replicas)
+    assert result.code == 0, result
+    assert result.out.count("keeps permits from others and cannot start: it is deleted") == 1
