@@ -121,6 +121,32 @@ def test_a_second_live_waiter_of_one_holder_for_another_amount_is_refused(bench:
     assert bench.waiters() == ["a"]
 
 
+@pytest.mark.parametrize("elapsed", [0, PROBE_WINDOW // 2, PROBE_WINDOW - 1])
+def test_a_retry_within_the_probe_window_leaves_a_live_waiter_its_place(fake: Bench, elapsed: int) -> None:
+    sem = fake.semaphore(2)
+    sem.acquire(2, timeout=0, holder="other")
+    first, behind = fake.queue("a", "b")
+    second = fake.ask("a", 2)
+    second.wait()
+    fake.clock.advance(elapsed)
+    reply = second.wait()
+    assert (reply.code, reply.next_change_ms) == (Code.PROBING, PROBE_WINDOW - elapsed)
+    assert [waiter.request for waiter in sem.status().waiters] == [first.id, behind.id]
+    assert first.wait().code == Code.QUEUED
+    assert second.wait().code == Code.DUPLICATE
+
+
+def test_a_retry_does_not_prolong_the_probe_window(fake: Bench) -> None:
+    fake.semaphore(2).acquire(2, timeout=0, holder="other")
+    fake.queue("a", "b")
+    second = fake.ask("a", 2)
+    for _ in range(2):
+        assert second.wait().code == Code.PROBING
+        fake.clock.advance(PROBE_WINDOW // 2)
+    reply = second.wait()
+    assert (reply.code, reply.position) == (Code.QUEUED, 1)
+
+
 def test_a_dead_waiters_place_is_taken_over_after_the_probe(bench: Bench) -> None:
     sem = bench.semaphore(2)
     sem.acquire(2, timeout=0, holder="other")
