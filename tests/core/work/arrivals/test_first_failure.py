@@ -18,6 +18,8 @@ OOM = {"exit": Exit("main", 137, "OOMKilled")}
 OVERDUE = {"exit": Exit("main", 143), "stopped": "MaxHoldExceeded", "lost_lease": True, "finished": False}
 REFUSED = {"exit": Exit(ACQUIRER, 6, "Error", "the hold has lost its lock; koncli rerun")}
 DELETED = {"exit": Exit(ACQUIRER, 143), "stopped": "Deleted", "finished": False}
+SUPERSEDED = {"exit": Exit("main", 143), "stopped": "Superseded", "finished": False}
+SILENT = {"exit": Exit(), "finished": False}
 
 
 def attempt(number, end, **more):
@@ -44,6 +46,46 @@ def test_a_job_fails_for_the_reason_of_its_first_pod(ends, why, logs, is_pool):
     (cause,) = explained(job("Failed", spec=THREE if is_pool else {}), *pods).causes
     assert cause.text == f"Job j failed: {why}"
     assert f"pod/{logs} " in cause.remedies[0].command
+
+
+def named_pods(*objects):
+    return [row.failure.pod for row in counted(*objects).expected.values() if row.failure]
+
+
+@pytest.mark.parametrize(
+    "cause, other", [(CRASH, REFUSED), (OVERDUE, REFUSED), (CRASH, DELETED), (REFUSED, DELETED), (DELETED, SILENT)]
+)
+@pytest.mark.parametrize("place", [0, 1])
+@pytest.mark.parametrize("is_pool", [False, True])
+def test_the_pod_that_explains_most_is_named_first_whichever_is_older(cause, other, place, is_pool):
+    ends = {place: cause, 1 - place: other}
+    pods = [attempt(number, end, pool=is_pool, index=None if is_pool else number) for number, end in ends.items()]
+    assert named_pods(job("Failed", spec=THREE if is_pool else indexed(2)), *pods)[0] == f"p{place}"
+
+
+@pytest.mark.parametrize(
+    "its_job, place, ends, named",
+    [
+        pytest.param(job("Failed"), {}, [CRASH, SUPERSEDED], "p1", id="superseded after a failure"),
+        pytest.param(job("Failed", spec=THREE), {"pool": True}, [CRASH, SUPERSEDED], "p1", id="the same in a pool"),
+        pytest.param(job("deleted", spec=THREE), {"pool": True}, [SUPERSEDED, CRASH], "p1", id="failed after that"),
+        pytest.param(job("deleted"), {}, [CRASH, DELETED], "p1", id="deleted during a retry"),
+        pytest.param(job(spec=indexed(2), failedIndexes="0"), {"index": 0}, [OOM, CRASH], "p0", id="one index failed"),
+    ],
+)
+def test_the_first_failure_is_the_cause_only_if_failures_have_ended_the_work(its_job, place, ends, named):
+    pods = [attempt(number, end, **place) for number, end in enumerate(ends)]
+    assert named_pods(its_job, *pods) == [named]
+
+
+def test_each_index_names_its_own_first_failure():
+    pods = [attempt(number, end, index=number % 2) for number, end in enumerate([OOM, OOM, CRASH, CRASH])]
+    assert named_pods(job("Failed", spec=indexed(2)), *pods) == ["p0", "p1"]
+
+
+def test_a_superseded_index_is_named_before_one_that_was_refused():
+    pods = attempt(0, REFUSED, index=0), attempt(1, SUPERSEDED, index=1)
+    assert named_pods(job("Failed", spec=indexed(2)), *pods) == ["p1", "p0"]
 
 
 def test_an_index_that_was_refused_does_not_hide_the_one_that_crashed():
