@@ -141,7 +141,8 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
     yield Remedy("see why it cannot start", kubectl(namespace, "describe", "pod", pod), "inspect")
     origin = graph.origins.pods.get(holder_in(graph.namespace, namespace, pod))
     if origin and origin.awaits_readiness and origin.started_ms:
-        yield Remedy("read its log", kubectl(namespace, "logs", f"pod/{pod}", "--all-containers"), "logs")
+        logs = kubectl(namespace, "logs", f"pod/{pod}")
+        yield Remedy("read its log", logs and f"{logs} --all-containers --ignore-errors", "logs")
     if any(isinstance(node, Wait) and node.place for node in behind):
         yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod))
     is_of_app = origin is not None and origin.kind != "Job" and bool(origin.owners)
