@@ -4,6 +4,7 @@ import pytest
 
 from konductor_core.controller.pods.holding.lease_audit import BOUND_INTERVAL
 from konductor_core.controller.pods.releasing.reclaim import SWEEP_INTERVAL
+from konductor_core.explain.past.lease_history import read_lease_history
 from konductor_core.kube_client import Forbidden
 from tests.controller.rules.gated import is_gated
 from tests.controller.rules.replica import SOON, M, Replica, _without_sockets, lose_data  # noqa: F401 - a fixture
@@ -192,3 +193,23 @@ async def test_readiness_releases_nothing_without_the_annotation(world):
     await add(world, "a", early_release="false", sidecar="false")
     await change(world, replica, "a", READY)
     assert (world.holders(M), is_recorded(world, "a")) == (["a"], False)
+
+
+async def test_a_start_counts_against_a_rate_limit_after_the_readiness_and_after_data_loss(world):
+    replica = await leading(world, S, permits=1, window="10m")
+    await add(world, "a", "b", acquire_semaphore="s")
+    await change(world, replica, "a", READY, lock=S)
+    await lose_data(world)
+    await world.wait(60)
+    await settle(replica, S)
+    assert is_gated(world, "b")
+
+
+async def test_the_history_shows_a_success_although_the_pod_fails_later(world):
+    replica = await leading(world)
+    await add(world, "a")
+    await change(world, replica, "a", READY)
+    await change(world, replica, "a", UNREADY, EXITED)
+    await world.wait(5)
+    history = await world.store.run(read_lease_history(ref(M), None))
+    assert [(lease.end, history.result_of(lease).state) for lease in history.leases] == [("released", "succeeded")]
