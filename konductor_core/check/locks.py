@@ -11,7 +11,7 @@ from konductor_core.check.holds import members_of_holds, orders_in_holds
 from konductor_core.check.parts import items_in
 from konductor_core.check.reach import cap, capacity, largest, share
 from konductor_core.explain.live.sentences import named
-from konductor_core.models import LockSpec, SemaphoreSpec
+from konductor_core.models import SemaphoreSpec
 from konductor_core.pods.annotations import Annotation
 from konductor_core.pods.coordination import WHEN_READY
 from konductor_core.values.durations import to_text
@@ -131,7 +131,7 @@ def unlimited_starts(search: Search) -> None:
             spec = search.pipeline.objects.get(ref)
             if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # a start leaves its window by itself
                 continue
-            if isinstance(spec, SemaphoreSpec | LockSpec) and not spec.max_hold_ms:
+            if spec is not None and not getattr(spec, "max_hold_ms", None):
                 text = (
                     f"{workload.ref.id} holds {workload.name_of(ref)} until it is ready, so a pod that hangs keeps "
                     f"others from starting: give {workload.name_of(ref)} a maxHold"
