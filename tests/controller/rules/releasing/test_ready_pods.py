@@ -202,7 +202,7 @@ async def test_a_start_counts_against_a_rate_limit_after_the_readiness_and_after
     await lose_data(world)
     await world.wait(60)
     await settle(replica, S)
-    assert is_gated(world, "b")
+    assert (world.handle(S).status().in_use, is_gated(world, "b")) == (1, True)
 
 
 async def test_the_history_shows_a_success_although_the_pod_fails_later(world):
@@ -213,3 +213,29 @@ async def test_the_history_shows_a_success_although_the_pod_fails_later(world):
     await world.wait(5)
     history = await world.store.run(read_lease_history(ref(M), None))
     assert [(lease.end, history.result_of(lease).state) for lease in history.leases] == [("released", "succeeded")]
+
+
+async def test_a_loss_before_the_readiness_does_not_stop_the_pod_after_a_reboot(world):
+    replica = await leading(world)
+    await add(world, "a", on_lost="continue")
+    await settle(replica)
+    world.handle(M).force_release("a")
+    await settle(replica)
+    await change(world, replica, "a", READY)
+    await change(world, replica, "a", REBOOTED)
+    assert (world.deleted(), "LeaseLost" in events(world)) == ([], True)
+
+
+async def test_a_release_during_an_audit_is_no_loss(world):
+    def release_without_a_trace(flow):
+        if flow.__name__ == "lease_of":
+            world.change_pod("a", {"metadata": {"annotations": {"grant.konductor.io/released": "ready"}}})
+            world.redis.delete(*world.redis.keys("konductor:{etl}:*mutex*"))
+            world.handle(M).define()
+
+    replica = await leading(world)
+    await add(world, "a")
+    world.store.before_flow = release_without_a_trace
+    await replica.reconnect()
+    assert is_recorded(world, "a")
+    assert_left_alone(world)
