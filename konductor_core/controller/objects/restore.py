@@ -133,7 +133,7 @@ class Restore:
             await self._restore_keys(resource, spec, owner)
             state, losses = recover_keyed(resource.status, spec)
         else:
-            state, losses = recover(self._without_released(resource.key, resource.status, spec), spec)
+            state, losses = recover(self._without_released(resource.key, resource.status), spec)
         if state is None:
             return False
         if bound := self._bound(resource.key):
@@ -162,7 +162,7 @@ class Restore:
             ref = resource.key._replace(key=row["key"])
             # Pods can join the lease of a key as soon as that is back, so the records of its holds come with it.
             holds = [hold for hold in resource.status.get("holds") or [] if hold["lock"] == ref.id]
-            state, losses = recover({**self._without_released(ref, row, spec), "holds": holds}, spec)
+            state, losses = recover({**self._without_released(ref, row), "holds": holds}, spec)
             if losses:
                 log.warning("%s: restored, but %s", ref, losses)
             if state is not None:
@@ -171,10 +171,8 @@ class Restore:
                 flow = recovery.restore(keys_of(ref), spec, resource.own_labels, owner, state, within=within)
                 await self._store.run(flow)
 
-    def _without_released(self, ref: ObjectRef, status: Mapping[str, Any], spec: Spec) -> Mapping[str, Any]:
+    def _without_released(self, ref: ObjectRef, status: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return a status without the holders whose pods have recorded their release since it was written."""
-        if isinstance(spec, SemaphoreSpec) and spec.window_ms:  # a start counts until it leaves the window
-            return status
         for holder in status.get("holders") or []:
             pod = self._view.pod(ObjectRef("Pod", holder.get("namespace") or ref.namespace, holder.get("pod", "")))
             if pod and pod.records_release(ref, holder.get("uid", ""), holder.get("token", 0)):
