@@ -10,7 +10,7 @@ from koncli.commands.check import examine
 from konductor_core.check.parts import Part
 from konductor_core.errors import InvalidInput
 from konductor_core.gates.evaluate import judge, reference_of
-from konductor_core.gates.facts import FACTS, NO_ENDPOINTS, resource_fact
+from konductor_core.gates.facts import FACTS, NO_ENDPOINTS, resource_fact, service_fact
 from konductor_core.gates.services import EndpointSlice, with_endpoints
 from konductor_core.models import Condition, GateSpec
 
@@ -111,13 +111,11 @@ def test_a_status_condition_must_be_true_and_current(condition: Json, status: Js
     assert phase("db.example.org/x", status, deletionTimestamp="2026-01-01T00:00:00Z") == "Waiting"
 
 
-def endpoint(address: str, owner: str = "uid", **conditions: bool) -> EndpointSlice:
-    owners = [{"kind": "Service", "uid": owner, "controller": True}]
+def endpoint(address: str, owner: str = "uid", **conditions: bool) -> Json:
+    owners = [{"kind": "Service", "uid": owner, "controller": True}] if owner else []
     metadata = {"name": "x", "namespace": "etl", "ownerReferences": owners}
     endpoints = [{"addresses": [address], "conditions": conditions}]
-    return EndpointSlice.of(
-        {"metadata": metadata, "addressType": "IPv6" if ":" in address else "IPv4", "endpoints": endpoints}
-    )
+    return {"metadata": metadata, "addressType": "IPv6" if ":" in address else "IPv4", "endpoints": endpoints}
 
 
 @pytest.mark.parametrize(
@@ -129,10 +127,29 @@ def endpoint(address: str, owner: str = "uid", **conditions: bool) -> EndpointSl
         ([endpoint("192.0.2.1", ready=True, serving=False)], 0),
         ([endpoint("192.0.2.1", ready=True, terminating=True)], 0),
         ([endpoint("192.0.2.1", "of-a-deleted-service")], 0),
+        ([endpoint("192.0.2.1", owner="")], 1),
     ],
 )
-def test_each_ready_endpoint_counts_once(slices: list[EndpointSlice], ready: int) -> None:
-    assert with_endpoints(NO_ENDPOINTS, "uid", slices).amount == ready
+def test_each_ready_endpoint_of_the_service_counts_once(slices: list[Json], ready: int) -> None:
+    assert with_endpoints(NO_ENDPOINTS, "uid", map(EndpointSlice.of, slices)).amount == ready
+
+
+@pytest.mark.parametrize(
+    "service, endpoints, word, detail",
+    [
+        ({}, 0, NO_ENDPOINTS.word, NO_ENDPOINTS.detail),
+        ({}, 1, "Ready", "1 ready endpoint"),
+        ({"spec": {"type": "ClusterIP"}}, 2, "Ready", "2 ready endpoints"),
+        ({"spec": {"type": "ExternalName"}}, 1, "NotReady", "an ExternalName never has endpoints"),
+        ({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}, 1, "Terminating", ""),
+    ],
+)
+def test_endpoints_make_a_service_ready_unless_it_is_external_or_deleted(
+    service: Json, endpoints: int, word: str, detail: str
+) -> None:
+    slices = [EndpointSlice.of(endpoint(f"192.0.2.{number}")) for number in range(endpoints)]
+    fact = with_endpoints(service_fact(service), "uid", slices)
+    assert (fact.word, fact.detail, "Ready" in fact.states) == (word, detail, word == "Ready")
 
 
 def document(api_version: str, kind: str, **spec: Any) -> Json:
