@@ -14,7 +14,8 @@ from typing import Final
 ROOT: Final = Path(__file__).resolve().parents[1]
 COPY: Final = ROOT / "build" / "mutants"
 """Where mutmut runs. It derives the name of a module from its path, so each package lies at the top there."""
-COPIED: Final = ("koncli", "konductor_core", "sidecar/konductor_sidecar", "lua", "deploy", "tests", "tools")
+PACKAGES: Final = ("koncli", "konductor_core", "sidecar/konductor_sidecar", "webhook/konductor_webhook")
+COPIED: Final = (*PACKAGES, "lua", "deploy", "docs", "examples", "tests", "tools")
 MUTMUT: Final = Path(sys.executable).with_name("mutmut")
 LEAST_SHARE: Final = 0.9
 """The share of a folder's mutants that the tests must kill."""
@@ -40,7 +41,7 @@ def copy_sources() -> None:
 def main(pattern: str = "*") -> int:
     """Test the mutants whose names match; return 1 if too many survive."""
     copy_sources()
-    print("testing mutants; all of them take about half an hour", flush=True)
+    print("testing mutants; all of them can take hours", flush=True)
     mutmut("run", pattern)
     outcomes: defaultdict[str, list[bool]] = defaultdict(list)
     for name, outcome in re.findall(r"(?m)^ +(\S+): (.+)$", mutmut("results", "--all=true")):
