@@ -93,6 +93,28 @@ def test_a_bypass_starts_every_app_and_going_back_strands_none(namespace):
     namespace.until_status("mutex/m", {"holder": "store-0"})
 
 
+@pytest.mark.parametrize("value", ["true", "false", None])
+def test_going_back_restores_the_label_once_and_only_after_a_bypass(namespace, value):
+    def label_after(*blocks):
+        run(namespace, *blocks)
+        return namespace.get(f"namespace/{namespace.name}")["metadata"]["labels"].get("konductor.io/enabled")
+
+    def set_label(wanted):
+        change = f"={wanted}" if wanted else "-"
+        kubectl("label", "--overwrite", "namespace", namespace.name, f"konductor.io/enabled{change}")
+
+    (bypass,) = commands(PAGE, "1. Let new pods in")
+    _, restore_label = commands(PAGE, "Go back")
+    set_label(value)
+    assert label_after(restore_label) == value
+    assert label_after(bypass, bypass) == "false"
+    assert label_after(restore_label) == value
+    assert label_after(restore_label) == value
+    for later_value in ("true", "false"):
+        set_label(later_value)
+        assert label_after(restore_label) == later_value
+
+
 def test_after_the_removal_apps_run_and_helm_upgrades_them(namespace, tmp_path):
     """The next test finds no Konductor, and installs it again. test_pages.py uninstalls a Helm release."""
     (tmp_path / "templates").mkdir()
