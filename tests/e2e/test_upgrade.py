@@ -3,6 +3,7 @@
 import io
 import json
 import os
+import re
 import subprocess
 import zipfile
 
@@ -14,12 +15,16 @@ from tests.docs.blocks import blocks
 from tests.e2e.cluster import SYSTEM, VERSION, install, kubectl, new_namespace, pod
 from tests.e2e.pods import annotated, ended, job
 from tests.e2e.programs import konductor
+from tests.e2e.upgraded_waits import Waits
+from tests.e2e.way_out import commands, run
 from tests.support import needs
 from tests.support.servers import until
-from tools.releases import SIXTH, releases, since
+from tools.releases import SEVENTH, SIXTH, releases, since
 
 RELEASE = os.environ.get("KONDUCTOR_E2E_RELEASE", "")
 LACKS_BOUND_LEASES = RELEASE in set(releases()) - set(since(SIXTH))
+LACKS_SELECTORS = RELEASE in set(releases()) - set(since(SEVENTH))
+LACKS_OUTCOMES = RELEASE == SEVENTH
 STAY = "trap exit TERM; sleep 3600 & wait"
 TOKEN = "cat /var/run/konductor/grants/mutex-*/token"
 STEP = {"run": "v1", "acquire_mutex": "staging", "hold_until": "barrier/tested"}
@@ -118,13 +123,63 @@ def token(namespace, name):
     return int(namespace("logs", name, "-c", "main"))
 
 
+def finish_work(namespace):
+    """End the hold, the holder and the pause, and check the order in which the waiters get their locks."""
+    namespace.apply(job("test", annotated("test", TOKEN, arrive_barrier="tested", **STEP)))
+    namespace("delete", "pod/holder")
+    released_koncli(namespace, "semaphore", "resume", "api")
+    ended(namespace, "first", "second", "third", "fourth", "rival", "caller")
+    tokens = [token(namespace, name) for name in ("first", "second", "third", "fourth")]
+    assert tokens == sorted(set(tokens))
+    assert token(namespace, "job/deploy") == token(namespace, "job/test") < token(namespace, "rival")
+
+
+def waits_after_upgrade(earlier, later):
+    """Continue the waits of the earlier release, and begin those that the rollback inherits."""
+    earlier.replace_started_pods()
+    earlier.finish_last_job()
+    earlier.starts("partial")
+    earlier.scale_up_idle_app()
+    later.begin()
+
+
+def waits_after_rollback(namespace, earlier, later):
+    """Continue the waits beside the outcomes and proofs, and then delete those as the guide says."""
+    sorts = namespace("get", "waitrecords", "-o", r"jsonpath={..labels.konductor\.io/record}")
+    assert set(sorts.split()) == {"outcome", "proof"}
+    later.replace_started_pods()
+    later.finish_last_job()
+    if LACKS_OUTCOMES:
+        later.repeat_seed()
+    later.starts("partial")
+
+    guide = (ROOT / "docs/upgrades.md").read_text(encoding="utf-8")
+    (delete,) = re.findall(r"kubectl delete waitrecords [^`\n]+", guide)
+    assert "deleted" in run(namespace, delete)
+    earlier.replace_started_pods()
+    later.replace_started_pods()
+    logs = kubectl("-n", SYSTEM, "logs", "--selector=app.kubernetes.io/component=controller", "--tail=-1")
+    assert "Traceback" not in logs
+
+
+def waits_after_second_upgrade(later, backup):
+    """Restore the deleted outcome, which is all that the app without pods has."""
+    (restore,) = commands("backup.md", "Restore the WaitRecords")
+    done = subprocess.run(["sh", "-ec", restore], cwd=backup, capture_output=True, text=True, check=False)
+    assert all("AlreadyExists" in line for line in done.stderr.splitlines()), done.stderr
+    later.scale_up_idle_app()
+
+
 @pytest.mark.timeout(1200)
-def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_order_of_waiters(namespace, tmp_path):
+def test_an_upgrade_and_a_rollback_keep_locks_queues_waiting_pods_and_wait_records(namespace, tmp_path):
     begin_work(namespace)
     state = leases_and_queues(namespace)
     assert state["mutex/staging"]["holders"] == [("barrier/tested/v1", token(namespace, "job/deploy"), None)]
     assert [slots for *_, slots in state["semaphore/databases"]["holders"]] == [["a"]]
     assert (state["semaphore/api"]["pauses"], state["mutex/queue"]["waiters"]) == (["maintenance"], ["first", "second"])
+    earlier, later = Waits(namespace, "earlier"), Waits(namespace, "later")
+    if not LACKS_SELECTORS:
+        earlier.begin()
 
     upgrade()
     assert queue_up(namespace, "third", 3).endswith(VERSION)
@@ -133,6 +188,8 @@ def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_or
     namespace.apply(job("migrate", annotated("migrate", TOKEN, **STEP)))
     namespace("wait", "--for=condition=Complete", "job/migrate", "--timeout=120s")
     assert token(namespace, "job/migrate") == token(namespace, "job/deploy")
+    if not LACKS_SELECTORS:
+        waits_after_upgrade(earlier, later)
 
     namespace("patch", "mutex/queue", "--type=merge", "-p", '{"spec": {"maxHold": "2h"}}')
     (save,) = (block.text for block in blocks("docs/backup.md") if "> objects.yaml" in block.text)
@@ -148,14 +205,10 @@ def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_or
     assert queue_up(namespace, "fourth", 4).endswith(RELEASE)
     state["mutex/queue"]["waiters"].append("fourth")
     assert leases_and_queues(namespace) == state
+    if not LACKS_SELECTORS:
+        waits_after_rollback(namespace, earlier, later)
 
-    namespace.apply(job("test", annotated("test", TOKEN, arrive_barrier="tested", **STEP)))
-    namespace("delete", "pod/holder")
-    released_koncli(namespace, "semaphore", "resume", "api")
-    ended(namespace, "first", "second", "third", "fourth", "rival", "caller")
-    tokens = [token(namespace, name) for name in ("first", "second", "third", "fourth")]
-    assert tokens == sorted(set(tokens))
-    assert token(namespace, "job/deploy") == token(namespace, "job/test") < token(namespace, "rival")
+    finish_work(namespace)
 
     assert namespace.get("mutex/bare")["status"]["holder"] == "bare-holder"
     namespace("delete", "pod/bare-holder")
@@ -170,3 +223,5 @@ def test_an_upgrade_and_a_rollback_keep_a_holder_a_hold_slots_a_pause_and_the_or
     kubectl("apply", "-f", str(tmp_path / "objects.yaml"))
     assert namespace.get("mutex/queue")["spec"]["maxHold"] == "2h"
     assert leases_and_queues(namespace)["semaphore/databases"] == state["semaphore/databases"]
+    if not LACKS_SELECTORS:
+        waits_after_second_upgrade(later, tmp_path)
