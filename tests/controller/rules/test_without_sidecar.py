@@ -6,27 +6,25 @@ from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.stopping.start_timeout import INTERVAL
 from konductor_core.controller.pods.waiting.parked_requests import SAME_HOLDER
 from konductor_core.flows.maintenance import upkeep
-from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp
 from konductor_core.work.arrivals.attempts import Attempt
+from tests.controller.rules.bound import (
+    EXITED,
+    GATED,
+    RUNNING,
+    S,
+    events,
+    leading,
+    settle,
+)
 from tests.controller.rules.gated import ON_NODE, is_gated, rival_holds
 from tests.controller.rules.replica import SOON, M, Replica, _without_sockets, lose_data  # noqa: F401 - a fixture
-from tests.controller.rules.world import DELETING, RUNS, START, merged, ref
+from tests.controller.rules.world import DELETING, START, merged, ref
 
 pytestmark = pytest.mark.skipping_loop
 
-S = "semaphore/s"
-GATED = {"spec": {"schedulingGates": [{"name": SCHEDULING_GATE}], "containers": [{"name": "app"}]}}
-RUNNING = {**ON_NODE, "status": {"phase": "Running", "containerStatuses": [{"name": "app", "state": RUNS}]}}
-EXITED = {"status": {"phase": "Failed", "containerStatuses": [{"name": "app", "state": {"terminated": {}}}]}}
 LOCKS = [({"permits": 2}, S), ({"slots": ["x", "y"]}, S), ({"permits": 2, "keyed": True}, f"{S}/eu/wést")]
-
-
-async def leading(world, name=M, **spec):
-    replica = await Replica(world).lead()
-    await replica.apply(name, **spec)
-    return replica
 
 
 async def add(world, name="p", *patches, lock=M, **more):
@@ -39,16 +37,6 @@ async def run(world, name="p", *patches, **more):
     await add(world, name, *patches, **more)
     assert not is_gated(world, name)
     world.change_pod(name, RUNNING)
-
-
-async def settle(replica, name=M):
-    """Deliver the messages of Redis."""
-    await replica.notice(name)
-    await replica.hear()
-
-
-def events(world):
-    return {body["reason"]: str(body) for key, body in world.api.objects.items() if key.kind == "Event"}
 
 
 def leases(world, name):

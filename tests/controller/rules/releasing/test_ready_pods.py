@@ -6,34 +6,25 @@ from konductor_core.controller.pods.holding.lease_audit import BOUND_INTERVAL
 from konductor_core.controller.pods.releasing.reclaim import SWEEP_INTERVAL
 from konductor_core.explain.past.lease_history import read_lease_history
 from konductor_core.kube_client import Forbidden
+from tests.controller.rules.bound import (
+    EXITED,
+    READY,
+    RUNNING,
+    UNREADY,
+    S,
+    add_replicas,
+    change,
+    events,
+    leading,
+    settle,
+)
 from tests.controller.rules.gated import is_gated
 from tests.controller.rules.replica import SOON, M, Replica, _without_sockets, lose_data  # noqa: F401 - a fixture
-from tests.controller.rules.test_without_sidecar import EXITED, GATED, RUNNING, S, events, leading, settle
 from tests.controller.rules.world import DELETING, ref
 
 pytestmark = pytest.mark.skipping_loop
 
-READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
-UNREADY = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
 REBOOTED = {"status": {"phase": "Pending", "conditions": [], "containerStatuses": []}}
-
-
-async def add(world, *names, **more):
-    """Add replicas, and start those that get the lock."""
-    locks = {} if any(word in more for word in ("acquire_semaphore", "acquire_lease")) else {"acquire_mutex": "m"}
-    for name in names:
-        annotations = {"early_release": "ready", "on_lost": "delete-pod", **locks, **more}
-        world.add_pod(name, GATED, {"spec": {"restartPolicy": "Always"}}, phase="Pending", **annotations)
-        await world.wait(SOON)
-        if not is_gated(world, name):
-            world.change_pod(name, RUNNING)
-
-
-async def change(world, replica, name, *patches, lock=M):
-    for patch in patches:
-        world.change_pod(name, patch)
-    await world.wait(SOON)
-    await settle(replica, lock)
 
 
 def is_recorded(world, name):
@@ -46,7 +37,7 @@ def assert_left_alone(world):
 
 async def test_the_next_pod_starts_when_the_holder_is_ready_and_the_record_comes_first(world):
     replica, recorded = await leading(world), []
-    await add(world, "a", "b", "c")
+    await add_replicas(world, "a", "b", "c")
     await world.wait(600)
     assert (world.holders(M), is_gated(world, "b")) == (["a"], True)
     world.store.before_flow = lambda flow: "when_ready" in flow.__name__ and recorded.append(is_recorded(world, "a"))
@@ -60,21 +51,21 @@ async def test_each_of_two_holders_releases_all_its_own_locks(world):
     replica = await leading(world, S, slots=["x", "y"])
     await replica.apply(M, keyed=True)
     for name in "abc":
-        await add(world, name, acquire_semaphore="s", acquire_mutex=f"m/{name}")
+        await add_replicas(world, name, acquire_semaphore="s", acquire_mutex=f"m/{name}")
     await change(world, replica, "b", READY, lock=S)
     assert [world.holders(lock) for lock in (S, f"{M}/a", f"{M}/b")] == [["a", "c"], ["a"], []]
 
 
 async def test_a_moment_of_readiness_counts(world):
     replica = await leading(world)
-    await add(world, "a", "b")
+    await add_replicas(world, "a", "b")
     await change(world, replica, "a", READY, UNREADY)
     assert world.holders(M) == ["b"]
 
 
 async def test_a_standby_records_the_readiness_while_redis_is_down(world):
     replica = await leading(world)
-    await add(world, "a", "b")
+    await add_replicas(world, "a", "b")
     await settle(replica)
     await world.stop()
     world.store.is_down = True
@@ -93,7 +84,7 @@ async def test_a_standby_records_the_readiness_while_redis_is_down(world):
 @pytest.mark.parametrize("event", ["nothing", "new leader", "data loss"])
 async def test_a_pod_that_has_been_ready_never_holds_again_and_is_never_stopped(world, state, event):
     replica = await leading(world)
-    await add(world, "a", "b", "c")
+    await add_replicas(world, "a", "b", "c")
     await change(world, replica, "a", READY)
     await change(world, replica, "b", RUNNING)
     await change(world, replica, "a", state)
@@ -114,7 +105,7 @@ async def test_a_pod_that_has_been_ready_never_holds_again_and_is_never_stopped(
 async def test_an_outdated_status_does_not_restore_a_released_lock(world, host, key):
     lock, seen = f"{host}:{M}", set()
     replica = await leading(world, lock, keyed=bool(key))
-    await add(world, "a", acquire_mutex=f"m{key}", acquire_namespace=host)
+    await add_replicas(world, "a", acquire_mutex=f"m{key}", acquire_namespace=host)
     await settle(replica, lock)
     world.api.refusals["patch Mutex"] = Forbidden("the status stays", 403)
     await change(world, replica, "a", READY, lock=lock)
@@ -126,7 +117,7 @@ async def test_an_outdated_status_does_not_restore_a_released_lock(world, host, 
 
 async def test_a_pod_that_became_ready_without_a_controller_is_not_stopped_for_max_hold(world):
     replica = await leading(world, maxHold="1m")
-    await add(world, "a")
+    await add_replicas(world, "a")
     await settle(replica)
     await world.stop()
     world.change_pod("a", READY)
@@ -140,7 +131,7 @@ async def test_a_pod_that_became_ready_without_a_controller_is_not_stopped_for_m
 
 async def test_max_hold_stops_a_pod_that_is_not_ready(world):
     replica = await leading(world, maxHold="1m")
-    await add(world, "a")
+    await add_replicas(world, "a")
     await world.wait(61)
     await settle(replica)
     assert (world.deleted(), world.holders(M)) == (["uid-a"], ["a"])
@@ -148,7 +139,7 @@ async def test_max_hold_stops_a_pod_that_is_not_ready(world):
 
 async def test_a_pod_that_is_deleted_before_it_is_ready_holds_until_it_has_ended(world):
     replica = await leading(world)
-    await add(world, "a", "b")
+    await add_replicas(world, "a", "b")
     await change(world, replica, "a", DELETING, READY)
     assert (world.holders(M), is_recorded(world, "a")) == (["a"], False)
     await change(world, replica, "a", EXITED)
@@ -157,7 +148,7 @@ async def test_a_pod_that_is_deleted_before_it_is_ready_holds_until_it_has_ended
 
 async def test_a_refused_record_releases_nothing_and_is_reported(world):
     replica = await leading(world)
-    await add(world, "a", "b")
+    await add_replicas(world, "a", "b")
     world.api.refusals["patch Pod"] = Forbidden("annotations are frozen", 403)
     await change(world, replica, "a", READY)
     assert (world.holders(M), "are frozen" in events(world)["ReleaseRefused"]) == (["a"], True)
@@ -168,7 +159,7 @@ async def test_a_refused_record_releases_nothing_and_is_reported(world):
 
 async def test_a_later_lease_of_the_same_pod_stays(world):
     replica = await leading(world)
-    await add(world, "a")
+    await add_replicas(world, "a")
     await change(world, replica, "a", READY)
     world.hold(M, "a")
     await settle(replica)
@@ -178,9 +169,9 @@ async def test_a_later_lease_of_the_same_pod_stays(world):
 
 async def test_a_later_pod_of_the_same_name_holds_until_its_own_readiness(world):
     replica = await leading(world)
-    await add(world, "a")
+    await add_replicas(world, "a")
     await change(world, replica, "a", READY)
-    await add(world, "a", uid="second")
+    await add_replicas(world, "a", uid="second")
     await settle(replica)
     await world.wait(4 * SWEEP_INTERVAL)
     assert [lease.uid for lease in world.handle(M).status().holders] == ["second"]
@@ -190,14 +181,14 @@ async def test_a_later_pod_of_the_same_name_holds_until_its_own_readiness(world)
 
 async def test_readiness_releases_nothing_without_the_annotation(world):
     replica = await leading(world)
-    await add(world, "a", early_release="false", sidecar="false")
+    await add_replicas(world, "a", early_release="false", sidecar="false")
     await change(world, replica, "a", READY)
     assert (world.holders(M), is_recorded(world, "a")) == (["a"], False)
 
 
 async def test_a_start_counts_against_a_rate_limit_after_the_readiness_and_after_data_loss(world):
     replica = await leading(world, S, permits=1, window="10m")
-    await add(world, "a", "b", acquire_semaphore="s")
+    await add_replicas(world, "a", "b", acquire_semaphore="s")
     await change(world, replica, "a", READY, lock=S)
     await lose_data(world)
     await world.wait(60)
@@ -207,7 +198,7 @@ async def test_a_start_counts_against_a_rate_limit_after_the_readiness_and_after
 
 async def test_the_history_shows_a_success_although_the_pod_fails_later(world):
     replica = await leading(world)
-    await add(world, "a")
+    await add_replicas(world, "a")
     await change(world, replica, "a", READY)
     await change(world, replica, "a", UNREADY, EXITED)
     await world.wait(5)
@@ -217,7 +208,7 @@ async def test_the_history_shows_a_success_although_the_pod_fails_later(world):
 
 async def test_a_loss_before_the_readiness_does_not_stop_the_pod_after_a_reboot(world):
     replica = await leading(world)
-    await add(world, "a", on_lost="continue")
+    await add_replicas(world, "a", on_lost="continue")
     await settle(replica)
     world.handle(M).force_release("a")
     await settle(replica)
@@ -234,7 +225,7 @@ async def test_a_release_during_an_audit_is_no_loss(world):
             world.handle(M).define()
 
     replica = await leading(world)
-    await add(world, "a")
+    await add_replicas(world, "a")
     world.store.before_flow = release_without_a_trace
     await replica.reconnect()
     assert is_recorded(world, "a")

@@ -2,9 +2,17 @@
 
 import pytest
 
-from tests.controller.rules.releasing.test_ready_pods import READY, UNREADY, add, change
+from tests.controller.rules.bound import (
+    READY,
+    RUNNING,
+    UNREADY,
+    add_replicas,
+    change,
+    events,
+    leading,
+    settle,
+)
 from tests.controller.rules.replica import M, _without_sockets  # noqa: F401 - a fixture
-from tests.controller.rules.test_without_sidecar import RUNNING, events, leading, settle
 from tests.controller.rules.world import RUNS, ref
 
 pytestmark = pytest.mark.skipping_loop
@@ -51,7 +59,7 @@ def in_states(apps, sidecar="", policy="Always"):
 )
 async def test_crashes_count_towards_the_start_timeout_and_a_first_run_is_progress(world, patch, is_deleted):
     await leading(world)
-    await add(world, "a", "b")
+    await add_replicas(world, "a", "b")
     world.change_pod("a", patch)
     await world.wait(55)
     assert world.deleted() == []
@@ -61,7 +69,7 @@ async def test_crashes_count_towards_the_start_timeout_and_a_first_run_is_progre
 
 async def test_containers_that_crash_in_turn_share_one_timeout(world):
     await leading(world)
-    await add(world, "a", "b")
+    await add_replicas(world, "a", "b")
     for states in ["crashed ready", "recovered backing-off"] * 2:
         world.change_pod("a", in_states(states))
         await world.wait(17)
@@ -70,18 +78,18 @@ async def test_containers_that_crash_in_turn_share_one_timeout(world):
 
 async def test_a_crashing_pod_stays_until_another_needs_its_lock(world):
     await leading(world)
-    await add(world, "a")
+    await add_replicas(world, "a")
     world.change_pod("a", in_states("backing-off"))
     await world.wait(120)
     assert world.deleted() == []
-    await add(world, "b")
+    await add_replicas(world, "b")
     await world.wait(5)
     assert world.deleted() == ["uid-a"]
 
 
 async def test_crashes_after_the_first_readiness_stop_nothing(world):
     replica = await leading(world)
-    await add(world, "a", "b", "c")
+    await add_replicas(world, "a", "b", "c")
     await change(world, replica, "a", in_states("crashed"), in_states("recovered"), READY)
     await change(world, replica, "a", UNREADY, in_states("backing-off"))
     await world.wait(120)
@@ -94,7 +102,7 @@ async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kin
     lock = f"{kind}/m"
     replica = await leading(world, lock, **spec)
     replica.controller.stalls._clock = lambda: world.now
-    await add(world, *"abcd", **{f"acquire_{kind}": "m"})
+    await add_replicas(world, *"abcd", **{f"acquire_{kind}": "m"})
     await settle(replica, lock)
     for name in "ab":
         world.change_pod(name, RUNNING)
@@ -119,7 +127,7 @@ async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kin
 )
 async def test_explain_names_the_holder_that_is_not_ready(world, host, state, words):
     await leading(world, f"{host}:{M}")
-    await add(world, "a", "b", acquire_namespace=host)
+    await add_replicas(world, "a", "b", acquire_namespace=host)
     world.change_pod("a", in_states(state))
     await world.wait(10)
     told = str(world.k.in_namespace(host).explain(M).to_dict())
