@@ -1,0 +1,208 @@
+"""The task page of `early-release: ready`, as it stands and with Alembic in the entrypoint.
+
+Each replica writes the stages of its start to a table in Postgres. That record owes nothing to Konductor.
+"""
+
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from itertools import groupby
+
+import pytest
+
+from tests.e2e.cluster import IMAGE, SYSTEM, Namespace, lose_everything
+from tests.e2e.leaders import kill_controller
+from tests.recipes.apps import soon
+from tests.recipes.pages import manifests
+from tests.recipes.tasks import postgres
+from tests.recipes.tasks.shop import pods
+
+PAGE = "start-replicas-in-turn"
+REPLICAS = 5
+BIN = f"{postgres.MOUNT}/bin"
+ENTRYPOINT = """
+record() { psql -h db -U postgres -c "INSERT INTO starts VALUES ('$POD', $VERSION, '$1')"; }
+trap exit TERM
+record began
+cd /migrations/$VERSION
+python -m alembic upgrade head || { record crashed; exit 1; }
+until [ -e /dev/shm/go ]; do sleep 0.2; done
+record ready
+touch /dev/shm/ready
+sleep 1d & wait
+"""
+
+
+def pod_spec(name, script, probe):
+    """Return the spec of a pod that has Postgres' programs and Alembic on its path."""
+    # Postgres looks for its data files where conda has installed it.
+    folder = str(postgres.folder())
+    container = {
+        "name": name,
+        "image": IMAGE,
+        "command": ["sh", "-ec", f"PATH={BIN}:$PATH; {script}"],
+        "readinessProbe": probe | {"periodSeconds": 1, "timeoutSeconds": 30},
+        "securityContext": {"runAsUser": 65534},
+        "volumeMounts": [{"name": "programs", "mountPath": path} for path in (postgres.MOUNT, folder)],
+    }
+    return {"containers": [container], "volumes": [{"name": "programs", "hostPath": {"path": folder}}]}
+
+
+class Database:
+    def __init__(self, namespace):
+        self._namespace = namespace
+        common = {"apiVersion": "v1", "metadata": {"name": "db", "labels": {"app": "db"}}}
+        namespace("create", "serviceaccount", "default", check=False)  # Kubernetes may not have made it yet
+        namespace.apply(
+            common | {"kind": "Service", "spec": {"selector": {"app": "db"}, "ports": [{"port": 5432}]}},
+            common | {"kind": "Pod", "spec": pod_spec("db", postgres.SERVE, {"tcpSocket": {"port": 5432}})},
+        )
+        # A replica that cannot reach the Service yet would crash, so another pod tries that first.
+        client = pod_spec(
+            "client", "trap exit TERM; sleep 1d & wait", {"exec": {"command": [f"{BIN}/pg_isready", "-h", "db"]}}
+        )
+        namespace.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "client"}, "spec": client})
+        namespace("wait", "--for=condition=Ready", "pod/client", "--timeout=180s")
+        namespace("delete", "pod/client", "--wait=false")
+        self.sql("CREATE TABLE starts (pod text, version int, stage text, position serial)")
+        self.sql("INSERT INTO go SELECT generate_series(1, 5)")  # the entrypoint waits for the trial, not the migration
+
+    def sql(self, query):
+        psql = f"{BIN}/psql", "-h", "127.0.0.1", "-U", "postgres", "-Atc", query
+        return self._namespace("exec", "db", "--", *psql).split()
+
+    def reached(self, stage, version):
+        return set(self.sql(f"SELECT pod FROM starts WHERE stage = '{stage}' AND version = {version}"))
+
+    def overlapped(self):
+        """Return the pods between whose first and last entry another pod has made an entry."""
+        turns = Counter(pod for pod, _ in groupby(self.sql("SELECT pod FROM starts ORDER BY position")))
+        return {pod for pod, count in turns.items() if count > 1}
+
+
+class Web:
+    """The page's Deployment. A replica that has migrated becomes ready only when the trial lets it."""
+
+    def __init__(self, namespace):
+        self.namespace, self.database = namespace, Database(namespace)
+        self._version = 0
+        self._started = set()
+
+    def release(self, version, *, is_annotated=True):
+        self._version, self._started = version, set()
+        config_map, volume = postgres.migrations()
+        spec = pod_spec("web", ENTRYPOINT, {"exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]}})
+        spec["volumes"].append(volume)
+        (container,) = spec["containers"]
+        container["volumeMounts"].append({"name": "migrations", "mountPath": "/migrations"})
+        container["env"] = [
+            {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+            {"name": "VERSION", "value": str(version)},
+        ]
+        mutex, deployment = manifests(f"../tasks/{PAGE}", "kind: Deployment")
+        template = deployment["spec"]["template"]
+        template["spec"] = spec
+        template["metadata"]["annotations"]["konductor.io/start-timeout"] = "15s"
+        if not is_annotated:
+            del template["metadata"]["annotations"]
+        assert "Warning" not in self.namespace.apply(config_map, mutex, deployment)
+
+    def starting(self):
+        """Wait for a replica of this release that has begun, and that the trial has not let become ready."""
+        soon(lambda: self.database.reached("began", self._version) - self._started, "a replica starts")
+        return min(self.database.reached("began", self._version) - self._started)
+
+    def holder(self):
+        """Return the starting replica, once the mutex names it."""
+        pod = self.starting()
+        self.namespace.until_status("mutex/schema", {"holder": pod})
+        return pod
+
+    def lets_finish(self, pod):
+        self.namespace("exec", pod, "--", "touch", "/dev/shm/go")
+        self._started.add(pod)
+
+    def rolls_out(self):
+        while len(self._started) < REPLICAS:
+            self.lets_finish(self.holder())
+        self.namespace("rollout", "status", "deployment/web", "--timeout=120s")
+        self.namespace.until_status("mutex/schema", {"phase": "Unlocked"})
+        assert self.serving() == self._started, "a ready replica was stopped"
+        assert self.database.sql("SELECT * FROM alembic_version") == [str(self._version)]
+        assert not self.database.overlapped(), self.database.sql("SELECT * FROM starts")
+
+    def serving(self):
+        """Return the replicas that are ready, and have never restarted."""
+        return {
+            name
+            for name, pod in pods(self.namespace, "app=web").items()
+            for status in pod["status"].get("containerStatuses", ())
+            if status["ready"] and not status["restartCount"]
+        }
+
+
+def events(namespace, reason):
+    """Return the names of the objects that have an Event with this reason."""
+    names = "jsonpath={.items[*].involvedObject.name}"
+    return set(namespace("get", "events", f"--field-selector=reason={reason}", "-o", names).split())
+
+
+def leaders():
+    status = Namespace(SYSTEM).get("semaphore/konductor-controller")["status"]
+    return {lease["holder"] for lease in status.get("holders", ())}
+
+
+def test_the_replicas_of_the_page_start_one_at_a_time_and_then_hold_no_lock(follow, namespace):
+    # Without a timeout, a failed trial would wait ten minutes for kubectl.
+    with follow(PAGE, {"rollout status": "rollout status --timeout=180s"}) as reader, ThreadPoolExecutor() as terminal:
+        rollout = terminal.submit(reader.runs, "kubectl apply")
+        for turn in range(1, REPLICAS + 1):
+            reader.starts("web")
+            (holder,) = reader.working("web")
+            soon(lambda holder=holder: holder in reader.types("kubectl get mutex schema"), "the mutex shows the turn")
+            assert reader.types("kubectl get pods").count("SchedulingGated") == REPLICAS - turn
+            reader.ends("web")
+        rollout.result()
+    namespace.until_status("mutex/schema", {"phase": "Unlocked"})
+    for pod in pods(namespace, "app=web").values():
+        assert pod["metadata"]["annotations"]["grant.konductor.io/released"] == "ready"
+        assert "initContainers" not in pod["spec"]
+
+
+@pytest.mark.timeout(900)
+def test_no_two_starts_overlap_through_an_upgrade_a_new_leader_data_loss_a_crash_and_its_fix(namespace):
+    web = Web(namespace)
+    web.release(1)
+    web.rolls_out()
+
+    # Each outage meets ready replicas of both releases, a holder, and waiters.
+    web.release(2)
+    web.lets_finish(web.holder())
+    holder, former_leaders = web.holder(), leaders()
+    kill_controller()
+    soon(lambda: leaders() - former_leaders, "another controller leads")
+    web.lets_finish(holder)
+    holder = web.holder()
+    lose_everything()
+    soon(lambda: "schema" in events(namespace, "Restored"), "the mutex is restored")
+    web.lets_finish(holder)
+    web.rolls_out()
+
+    web.release(4)
+    soon(lambda: len(web.database.reached("crashed", 4)) > 1, "a crashing replica has given way to the next")
+    soon(lambda: events(namespace, "StartTimedOut"), "an Event says why")
+    assert len(web.serving() & web.database.reached("ready", 2)) == REPLICAS - 1  # Kubernetes' maxUnavailable
+
+    web.release(5)
+    web.rolls_out()
+    assert events(namespace, "StartTimedOut") <= web.database.reached("began", 4)
+    assert not events(namespace, "LeaseLost")
+
+
+def test_the_record_shows_overlaps_without_the_annotations(namespace):
+    web = Web(namespace)
+    web.release(1, is_annotated=False)
+    soon(lambda: len(web.database.reached("began", 1)) == REPLICAS, "all replicas start at once")
+    # A replica whose migration has collided with another has crashed, and takes no command.
+    for pod in web.database.reached("began", 1):
+        namespace("exec", pod, "--", "touch", "/dev/shm/go", check=False)
+    soon(web.database.overlapped, "the record shows an overlap")
