@@ -32,6 +32,12 @@ class Story:
     def end(self, pod, code=0):
         return timeline.Ended(self.apps[pod], int(code))
 
+    def ready(self, pod):
+        return timeline.Ready(self.apps[pod])
+
+    def held_by(self, *holders):
+        return timeline.Rest(holders=list(holders))
+
     def term(self, pod):
         return timeline.Signalled(self.apps[pod])
 
@@ -81,6 +87,7 @@ class Story:
 DEPLOY, TEST, RIVAL = "start deploy; end deploy", "start test; end test", "start v3; end v3"
 FAILURE, STOP = "start deploy; end deploy 1", "evict; term deploy; end deploy 0"
 OPEN = "barrier/deployed/v2"
+UNTIL_READY = "sidecar=not-in-run early-release=ready"
 
 
 @pytest.mark.parametrize(
@@ -124,7 +131,11 @@ OPEN = "barrier/deployed/v2"
         ("lock=slots", "pause_slot a; start deploy b", ""),
         ("lock=slots", "pause_slot a deploy; start deploy a", ""),
         ("lock=slots", "pause_slot b; start v3 ab", "granted-in-pause"),
+        (UNTIL_READY, "start deploy; ready deploy; start v3", ""),
+        (UNTIL_READY, "start deploy; start v3; ready deploy", "limit-exceeded"),
+        (UNTIL_READY, "start deploy; ready deploy; start deploy.2; start v3", "limit-exceeded"),
         # rule 2
+        (UNTIL_READY, f"start deploy; ready deploy; rest granted {OPEN}", "early-barrier"),
         ("", f"{FAILURE}; start test; rest over", "early-barrier"),
         ("", f"start deploy; rest granted {OPEN}", "early-barrier"),
         ("", "rest barrier/patched/v3", "early-barrier"),
@@ -208,7 +219,12 @@ OPEN = "barrier/deployed/v2"
         ("lock=Replace", "start deploy; term deploy; rest v3; end deploy 143", ""),
         ("lock=KeepNewest", "start deploy; rest v3; end deploy", ""),
         ("lock=KeepNewest rivals=two-newer", "rest v3 v4; start v3", "older-goes-on"),
+        (f"{UNTIL_READY} lock=Replace", "start deploy; ready deploy; rest v3; end deploy", ""),
         # rules 4 and 6
+        (UNTIL_READY, "start deploy; held_by deploy; ready deploy; held_by v3", ""),
+        (UNTIL_READY, "start deploy; ready deploy; held_by deploy", "held-after-ready"),
+        (f"{UNTIL_READY} shared=yes", "start deploy; ready deploy; held_by @team/deploy", "held-after-ready"),
+        (UNTIL_READY, "start deploy; ready deploy; term deploy", "needless-stop"),
         ("", "start deploy; term deploy", "needless-stop"),
         ("lock=KeepNewest", "start deploy; supersede deploy; term deploy", "needless-stop"),
         ("hold=job", "timeout deploy; timeout deploy", "no-way-given"),

@@ -1,10 +1,10 @@
-"""Decides when each app exits, and with which code. Until then it works."""
+"""Decides when each app becomes ready or exits, and with which code. Until its exit, an app works."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from tests.e2e.scenarios.timeline import Attempt, Ended, Signalled
+from tests.e2e.scenarios.timeline import Attempt, Ended, Ready, Signalled
 
 if TYPE_CHECKING:
     from tests.e2e.scenarios.recorder import Recorder
@@ -19,6 +19,8 @@ class Apps:
         self._numbers: dict[Attempt, str] = {}
         self._failures_left = stage.scenario.traits.failures
         self.signalled: set[Attempt] = set()
+        self.ready: set[Attempt] = set()
+        """The apps that were told to become ready."""
         self.exiting: set[Attempt] = set()
         self.hanging: set[Attempt] = set()
         self.is_fixed = False
@@ -37,6 +39,8 @@ class Apps:
                 if attempt.step == scenario.chosen and scenario["app"] == "hangs" and not self.is_fixed:
                     self.hanging.add(attempt)
                 stage.record(attempt)
+            case ["ready"] if attempt:
+                stage.record(Ready(attempt))
             case ["term"] if attempt and attempt not in self.signalled:
                 self.signalled.add(attempt)
                 stage.record(Signalled(attempt))
@@ -57,18 +61,24 @@ class Apps:
         """Return the apps that end next, with their codes: those that had TERM, else the oldest and its siblings."""
         if lingering := self.signalled.intersection(self.working):
             return dict.fromkeys(lingering, TERMINATED)
-        ready = [attempt for attempt in self.working if attempt not in self.hanging]
-        if ready and ready[0].step == self._stage.scenario.chosen and self._failures_left:
-            return {ready[0]: 1}
-        return {attempt: 0 for attempt in ready if attempt.submission is ready[0].submission}
+        able = [attempt for attempt in self.working if attempt not in self.hanging]
+        # Ready apps end last, so that they run beside the next holders, and through the event and the outage.
+        due = [attempt for attempt in able if attempt not in self.ready] or able
+        if due and due[0].step == self._stage.scenario.chosen and self._failures_left:
+            return {due[0]: 1}
+        return {attempt: 0 for attempt in due if attempt.submission is due[0].submission}
 
     def act(self) -> bool:
-        """End the next apps; return False if there are none."""
+        """End the next apps, or make them ready first; return False if there are none."""
         exits = self.next_exits()
         for attempt, code in exits.items():
             if code == 1:
                 self._failures_left -= 1
-            self._exit(attempt, code)
+            if code == 0 and self._stage.scenario.releases_when_ready(attempt.step) and attempt not in self.ready:
+                self.ready.add(attempt)
+                self._recorder.make_ready(self._numbers[attempt])
+            else:
+                self._exit(attempt, code)
         return bool(exits)
 
     def _exit(self, attempt: Attempt, code: int) -> None:

@@ -136,7 +136,8 @@ class Policies:
                     yield Finding(3, "older-goes-on", f"{fact.pod} has waited beside a newer request, and starts")
             # Guarantee "A pause grants nothing": "`Replace` asks a holder to stop only after the pause."
             case "Replace", Ended(attempt) if attempt not in self._signalled and not self._rest.is_paused:
-                if attempt.pod not in self._state.revoked and self._is_overtaken(attempt.submission):
+                was_holding = attempt.pod not in self._state.revoked | self._state.ready
+                if was_holding and self._is_overtaken(attempt.submission):
                     yield Finding(3, "older-goes-on", f"{attempt.pod} was not stopped for a newer request")
 
     def _may_be_held(self) -> bool:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from tests.e2e import cluster
-from tests.e2e.scenarios.recorder import APP, LABEL
+from tests.e2e.scenarios.recorder import APP, LABEL, READINESS_PROBE
 from tests.e2e.scenarios.steps import RUN
 
 if TYPE_CHECKING:
@@ -100,6 +100,10 @@ class Manifests:
             spec |= {"initContainers": [app], "containers": [app | {"command": ["true"], "env": []}]}
             app["name"] = INIT_APP
         app["command"] = ["bash", "--posix", "-c", APP]
+        if scenario.releases_when_ready(step):
+            app["readinessProbe"] = READINESS_PROBE
+            annotations["early-release"] = "ready"
+            del annotations["sidecar"]  # `ready` implies it
         if step == scenario.chosen and scenario["app"] == "no-image":
             app |= {"image": MISSING_IMAGE, "imagePullPolicy": "Never"}
             annotations["start-timeout"] = "10s"

@@ -32,6 +32,10 @@ def is_unschedulable(pod: Document) -> bool:
     return any(condition.get("reason") == "Unschedulable" for condition in pod["status"].get("conditions", []))
 
 
+def is_ready(pod: Document) -> bool:
+    return _status(pod, "main").get("ready", False)
+
+
 def is_waiting(pod: Document) -> bool:
     """Tell whether Konductor holds the pod back, by a scheduling gate or an init container."""
     return bool(pod["spec"].get("schedulingGates")) or "running" in _status(pod, "konductor-acquire").get("state", {})
@@ -58,7 +62,8 @@ def states(pod: Document) -> Document:
 
 
 def is_granted(pod: Document) -> bool:
-    if pod["metadata"]["annotations"].get("konductor.io/sidecar") == "false":
+    annotations = pod["metadata"]["annotations"]
+    if annotations.get("konductor.io/sidecar") == "false" or annotations.get("konductor.io/early-release") == "ready":
         return not pod["spec"].get("schedulingGates")
     return _status(pod, "konductor-acquire").get("state", {}).get("terminated", {}).get("exitCode") == 0
 

@@ -24,10 +24,17 @@ slots=`cat /var/run/konductor/grants/*/slot 2>/dev/null`
 token=`cat /var/run/konductor/grants/*staging/{,eu/}token 2>/dev/null`
 trap 'echo term >&3' TERM
 echo start $SCENARIO $POD $JOB$TASK ${JOB_COMPLETION_INDEX:--} ${token:--} $slots >&3
-until read -r code <&3; do [ $? -gt 128 ] || exit 1; done
+listen() { until read -r code <&3; do [ $? -gt 128 ] || exit 1; done; }
+listen
+if [ $code = ready ]; then echo ready >&3; : >/dev/shm/ready; listen; fi
 echo end $code >&3
 exit $code
 """
+READINESS_PROBE: Final = {
+    "exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]},
+    "periodSeconds": 2,
+    "timeoutSeconds": 30,
+}
 
 
 class Recorder:
@@ -37,6 +44,9 @@ class Recorder:
         self._relay = relay
         self.name, self.address, self.node = name, address, node
         self.listeners: dict[str, Callable[[str, list[str]], None]] = {}
+
+    def make_ready(self, app: str) -> None:
+        self._relay.stdin.write(f"{app} ready\n".encode())
 
     def end(self, app: str, code: int) -> None:
         self._relay.stdin.write(f"{app} {code}\n".encode())

@@ -116,6 +116,8 @@ def _stands_still(stage: Stage, pod: Document) -> bool:
     attempt = next((attempt for attempt in stage.apps.working if attempt.pod == pods.name(pod)), None)
     if pods.is_being_stopped(pod):
         return attempt in stage.apps.signalled
+    if attempt in stage.apps.ready:
+        return pods.is_ready(pod)
     if attempt:
         return "running" in pods.app_state(pod)
     if pods.is_unschedulable(pod):
@@ -132,6 +134,8 @@ def _of_konductor(stage: Stage, locks: list[Document], replacements: set[str]) -
     for lease in locks[0]["holders"]:
         if lease.get("hold") and not pods.named_in([lease]) and _has_ended(stage, lease["holder"]):
             yield Motion(f"the hold {lease['holder']} has not ended", 20, needs_cpu=False)
+    for name in holding.intersection(attempt.pod for attempt in stage.apps.ready):
+        yield Motion(f"{name} is ready, and has not released", 45)
     for pod in stage.living_pods():
         name = pods.name(pod)
         if pods.is_waiting(pod) and not _is_behind_deploy(stage, pod) and name not in queued | replacements:

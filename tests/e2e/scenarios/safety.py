@@ -45,6 +45,7 @@ def judge(scenario: Scenario, facts: Iterable[object]) -> list[Finding]:
         Policies(state, ages),
         GivingWay(state),
         Peace(state),
+        Readiness(state),
     )
     findings = []
     for fact in facts:
@@ -272,6 +273,20 @@ class Peace:
             case Signalled(attempt) if attempt.step.width == 1 or self._scenario.on_conflict == "Queue":
                 if self._is_well:
                     yield Finding(6, "needless-stop", f"{attempt.pod} gets TERM, and nothing has asked for that")
+
+
+class Readiness:
+    """Rule 6: a pod with `early-release: ready` holds no lock once it has been ready, also after an outage."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+
+    def check(self, fact: object) -> Iterator[Finding]:
+        if isinstance(fact, Rest):
+            for holder in fact.holders:
+                pod = holder.rpartition("/")[2]  # a shared lock names the namespace too
+                if pod in self._state.ready:
+                    yield Finding(6, "held-after-ready", f"{pod} has been ready, and holds the lock")
 
 
 class GivingWay:

@@ -67,6 +67,9 @@ class Scenario:
     def has_sidecar(self, step: Step) -> bool:
         return step.run not in self.traits.without_sidecar
 
+    def releases_when_ready(self, step: Step) -> bool:
+        return self["early-release"] == "ready" and not self.has_sidecar(step)
+
     def hold_of(self, step: Step) -> str:
         """Return the step's value of `hold`. Rivals without a sidecar have no hold, but compete with the run's."""
         return self["hold"] if self.has_sidecar(step) else "none"

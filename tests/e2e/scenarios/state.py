@@ -8,6 +8,7 @@ from tests.e2e.scenarios.timeline import (
     Attempt,
     Ended,
     Overdue,
+    Ready,
     Reset,
     Rest,
     Revoked,
@@ -28,6 +29,7 @@ class State:
         self.scenario = scenario
         self.spec = scenario.traits.lock_spec
         self.working: list[Attempt] = []
+        self.ready: set[str] = set()
         self.revoked: set[str] = set()
         self.overdue: set[str] = set()
         self.opened: set[str] = set()
@@ -36,13 +38,15 @@ class State:
         """Work competes as the first step of its hold, else for itself."""
         self._first_of_hold: dict[str, Submission] = {}
 
-    def note(self, fact: object) -> None:
+    def note(self, fact: object) -> None:  # noqa: C901 - one flat case for each kind of fact
         match fact:
             case Submission(step):
                 is_held = self.has_run_hold(step)
                 self.competitor[fact] = self._first_of_hold.setdefault(step.run, fact) if is_held else fact
             case Attempt():
                 self.working.append(fact)
+            case Ready(attempt):
+                self.ready.add(attempt.pod)
             case Ended(attempt):
                 self.working.remove(attempt)
             case Revoked(pods):
@@ -65,7 +69,9 @@ class State:
     @property
     def holding(self) -> list[Attempt]:
         # Guarantee "Limitations": "A pod that loses its lock does not stop immediately"
-        return [attempt for attempt in self.working if attempt.pod not in self.revoked]
+        # Guarantee "A pod that has been ready holds no lock": "holds its locks like any pod without a sidecar, until a
+        # controller sees it ready for the first time"
+        return [attempt for attempt in self.working if attempt.pod not in self.revoked | self.ready]
 
     def has_run_hold(self, step: Step) -> bool:
         return self.scenario.hold_of(step) == "barrier" and step.ends_with not in self.opened

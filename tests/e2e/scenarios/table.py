@@ -134,7 +134,12 @@ TABLE: Final = {
         "all": Value(weight=8),
         "not-in-run": Value(
             without_sidecar=("v2",),
-            needs=_PLAIN_RELEASE | {"arrive-on": ["success", "completion"], "on-lost": ["continue", "delete-pod"]},
+            needs={
+                "hold": ["none"],
+                "early-release": ["no", "ready"],
+                "arrive-on": ["success", "completion"],
+                "on-lost": ["continue", "delete-pod"],
+            },
         ),
         "not-in-rivals": Value(without_sidecar=("v1", "v3", "v4")),
     },
@@ -152,6 +157,8 @@ TABLE: Final = {
             annotations={"early-release": "main-container", "main-container": "main"},
             needs={"restart": ["Never", "FailJob"]},
         ),
+        # Only the pods without a sidecar get it. An app in an init container cannot have a readiness probe.
+        "ready": Value(needs={"sidecar": ["not-in-run", "not-in-rivals"], "acquire-for": ["unset"]}, weight=3),
     },
     "last-try": {"unsaid": Value(weight=3), "said": Value(needs=_KEEPS_RETRYING)},  # by the tool, on each pod
     "arrive-on": {"success": Value(weight=3), "completion": Value(needs=_IN_ORDER), "start": Value(needs=_IN_ORDER)},

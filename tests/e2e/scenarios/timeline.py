@@ -64,6 +64,16 @@ class Attempt:
 
 
 @dataclass
+class Ready:
+    """An app is about to pass its readiness probe, and runs on."""
+
+    attempt: Attempt
+
+    def __str__(self) -> str:
+        return f"app {self.attempt.pod} becomes ready"
+
+
+@dataclass
 class Signalled:
     attempt: Attempt
 
