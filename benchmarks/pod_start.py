@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from benchmarks import report
 from benchmarks.figures import Line, at_most, line, median, ratios
+from benchmarks.readiness import after_readiness
 from benchmarks.running_holders import holding_cost
 from tests.e2e.cluster import Document, Namespace, install, kubectl, pod
 from tests.support.servers import until
@@ -172,9 +173,18 @@ def stage_starts(namespace: Namespace, rounds: int) -> list[Line]:
 
 def main() -> int:
     """Run on the cluster of KONDUCTOR_E2E_KUBECONFIG, and print the report."""
+    namespace = Namespace(f"konductor-bench-{secrets.token_hex(3)}")
+    parts: dict[str, Callable[[], list[Line]]] = {
+        "idle time": lambda: idle_times(namespace),
+        "readiness": lambda: after_readiness(namespace),
+        "pod start": lambda: starts(namespace, given.rounds),
+        "stage start": lambda: stage_starts(namespace, given.stages),
+        "running holders": lambda: holding_cost(namespace),
+    }
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pod_start", description=__doc__.partition("\n")[0])
     parser.add_argument("--rounds", type=int, default=15, help="starts of each kind of single pod (15)")
     parser.add_argument("--stages", type=int, default=3, help="starts of each kind of stage (3)")
+    parser.add_argument("--only", action="append", choices=parts, help="run this part; may be given several times")
     parser.add_argument("--docs", action="store_true", help="put the results into docs/performance.md, too")
     given = parser.parse_args()
     if not os.environ.get("KONDUCTOR_E2E_KUBECONFIG"):
@@ -182,15 +192,9 @@ def main() -> int:
     os.environ["KUBECONFIG"] = os.environ["KONDUCTOR_E2E_KUBECONFIG"]
     load = report.load()
     install()
-    namespace = Namespace(f"konductor-bench-{secrets.token_hex(3)}")
     try:
         prepare(namespace)
-        tables = {
-            "idle time": idle_times(namespace),
-            "pod start": starts(namespace, given.rounds),
-            "stage start": stage_starts(namespace, given.stages),
-            "running holders": holding_cost(namespace),
-        }
+        tables = {name: parts[name]() for name in given.only or parts}
     finally:
         kubectl("delete", "namespace", namespace.name, "--wait=false", "--ignore-not-found")
     for name, lines in tables.items():
