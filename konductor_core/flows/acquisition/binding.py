@@ -12,6 +12,7 @@ from konductor_core.pods.grants import BoundLease
 from konductor_core.storage.functions import FUNCTIONS
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values.members import member_name
+from konductor_core.values.results import SUCCEEDED
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -57,5 +58,8 @@ def release_when_ready(keys: ObjectKeys, holder: str, token: int, pod: Owner) ->
 
     A program of the pod that has joined the lease keeps it.
     """
-    answer = yield release_call(keys, holder, token, detail="its pod is ready", member=member_name(pod, ""))
+    # The history keeps the result itself, because the next pod of a StatefulSet replaces this pod's origin.
+    answer = yield release_call(
+        keys, holder, token, detail="its pod is ready", member=member_name(pod, ""), result=SUCCEEDED
+    )
     return bool(answer.reply[0] == Code.RELEASED)

@@ -479,13 +479,18 @@ def release_call(
     detail: str = "",
     seconds: float = math.inf,
     member: str | None = None,
+    result: str = "",
 ) -> Call:
     """Return the call that releases the holder's lease, or by which a `member` leaves it. It may be repeated.
 
-    The object's history names it `event`, with this `detail`.
+    The object's history names it `event`, with this `detail` and the `result` of the work.
     """
-    arguments = (new_request_id(), holder, "" if token is None else token, event, detail)
-    return Call(RELEASE, keys.meta, (*arguments, member) if member else arguments, BEHIND_SENTINELS, seconds)
+    arguments: tuple[str | int, ...] = (new_request_id(), holder, "" if token is None else token, event, detail)
+    if result:
+        arguments += (member or "", "", result)  # without a scope, only that member leaves
+    elif member:
+        arguments += (member,)
+    return Call(RELEASE, keys.meta, arguments, BEHIND_SENTINELS, seconds)
 
 
 def leave_call(lease: LeaseState, seconds: float, *, whole_client: bool) -> Call:

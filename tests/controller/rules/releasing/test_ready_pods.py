@@ -196,14 +196,15 @@ async def test_a_start_counts_against_a_rate_limit_after_the_readiness_and_after
     assert (world.handle(S).status().in_use, is_gated(world, "b")) == (1, True)
 
 
-async def test_the_history_shows_a_success_although_the_pod_fails_later(world):
+async def test_the_history_shows_a_success_although_the_pod_fails_later_and_another_takes_its_name(world):
     replica = await leading(world)
     await add_replicas(world, "a")
     await change(world, replica, "a", READY)
     await change(world, replica, "a", UNREADY, EXITED)
+    await add_replicas(world, "a", uid="second")
     await world.wait(5)
     history = await world.store.run(read_lease_history(ref(M), None))
-    assert [(lease.end, history.result_of(lease).state) for lease in history.leases] == [("released", "succeeded")]
+    assert [history.result_of(lease).state for lease in history.leases] == ["succeeded", ""]
 
 
 async def test_a_loss_before_the_readiness_does_not_stop_the_pod_after_a_reboot(world):
