@@ -72,6 +72,8 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
         yield Remedy(f"{when}end {held.holder}", command, risk=f"its unfinished work is lost{again}")
     else:
         yield Remedy(f"{when}stop {held.holder}, which releases {held.ref.id}")
+    if graph.awaits_readiness(held) and not held.lease.due_ms:
+        yield Remedy(f"if its replacements hang too, give {held.ref.parent.id} a maxHold, so that each gives way")
     yield from releasing_by_force(leases[:HOLDERS_MOST])
 
 

@@ -145,8 +145,11 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
         yield Remedy("read its log", logs and f"{logs} --all-containers --ignore-errors", "logs")
     if any(isinstance(node, Wait) and node.place for node in behind):
         yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod))
-    is_of_app = origin is not None and origin.kind != "Job" and bool(origin.owners)
-    again = "apply it" if is_of_app else "replace its Job"
+    again = "replace its Job"
+    if origin and origin.kind == "Pod" and origin.owners:  # a StatefulSet does not replace an unready pod
+        again = "then delete the pod"
+    elif origin and origin.kind != "Job" and origin.owners:
+        again = "apply it"
     yield Remedy(f"create what the pod lacks, or correct its template and {again}")
 
 

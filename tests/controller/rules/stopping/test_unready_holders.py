@@ -120,7 +120,7 @@ async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kin
 @pytest.mark.parametrize(
     "host, state, words",
     [
-        ("etl", "first-run", ["and is not ready yet", "it releases when its pod is ready", "describe pod a"]),
+        ("etl", "first-run", ["and is not ready yet", "it releases when its pod is ready", "give mutex/m a maxHold"]),
         ("warehouse", "first-run", ["and is not ready yet", "describe pod a"]),
         ("etl", "backing-off", ["a cannot start: container app-0 exited with code 3", "logs pod/a"]),
     ],
@@ -132,3 +132,15 @@ async def test_explain_names_the_holder_that_is_not_ready(world, host, state, wo
     await world.wait(10)
     told = str(world.k.in_namespace(host).explain(M).to_dict())
     assert [word for word in words if word not in told] == [], told
+
+
+@pytest.mark.parametrize(
+    "kind, step", [("Job", "replace its Job"), ("ReplicaSet", "apply it"), ("StatefulSet", "then delete the pod")]
+)
+async def test_explain_says_how_a_corrected_template_reaches_the_pod(world, kind, step):
+    await leading(world)
+    await add_replicas(world, "a", "b")
+    owner = {"kind": kind, "name": "web", "uid": "uid-web", "controller": True}
+    world.change_pod("a", {"metadata": {"ownerReferences": [owner]}, **in_states("backing-off")})
+    await world.wait(10)
+    assert f"correct its template and {step}" in str(world.k.explain(M).to_dict())
