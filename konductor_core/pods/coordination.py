@@ -290,6 +290,8 @@ def _hold_until(values: Values) -> str:
         raise InvalidInput(f"annotation {annotation} names the holder itself: leave out {Annotation.HOLDER}")
     if words in {(), ("job",)}:
         return "".join(words)
+    if words == (WHEN_READY,):
+        raise InvalidInput(f"annotation {annotation} 'ready' is unknown: write {Annotation.EARLY_RELEASE}: ready")
     kind, slash, target = words[0].partition("/")
     if len(words) > 1 or not slash or kind != Kind.BARRIER.key:
         raise InvalidInput(f"annotation {annotation} {quoted(values[annotation])} is unknown: use job or barrier/NAME")

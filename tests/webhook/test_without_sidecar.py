@@ -101,3 +101,8 @@ def test_a_release_when_ready_needs_a_probe_that_waits_for_the_app(of_app, of_si
     apps = [container("logs"), container("app") | {of_app: PROBE}]
     warnings = admitted(pod(UNTIL_READY, containers=apps, initContainers=[proxy]), DEFAULTS).warnings
     assert ["starts can overlap" in warning for warning in warnings] == [True] * warns
+
+
+def test_a_hold_until_ready_is_told_the_right_annotation():
+    with pytest.raises(InvalidInput, match="early-release: ready"):
+        injected({"acquire-mutex": "m", "hold-until": "ready"})
