@@ -95,6 +95,6 @@ def after_readiness(namespace: Namespace) -> list[Line]:
     namespace("delete", "pods", "--all")
     return [
         line("`early-release: ready`", gaps, "ms", at_most(1_000)),
-        Line("… the slowest hand-over", max(gaps), "ms", None, at_most(1_000)),
+        Line("the slowest hand-over", max(gaps), "ms", None, at_most(1_000)),
         line("one watch and one request, without Konductor", floors, "ms"),
     ]
