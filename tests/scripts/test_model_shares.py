@@ -53,6 +53,8 @@ class SharesMachine(ComparingMachine):
     def change_cap(self, cap: int | None) -> None:
         self.cap = cap or PERMITS
         self.semaphore.define(PERMITS, "1h", self.policy, "1h", max_per_namespace=cap)
+        if self.too_late():  # `waiting` may still list requests that were granted under the former cap
+            return
         for holder in [each for each, request in self.waiting.items() if request.spec.permits[0] > self.cap]:
             assert self.waiting.pop(holder).wait().code == Code.IMPOSSIBLE
 
