@@ -303,6 +303,10 @@ class GivingWay:
             self._has_worked |= fact.step.run == RUN
         if not isinstance(fact, StartTimedOut):
             return
+        if self._state.scenario["room"] == "full-node":
+            # Guarantee "A pod that cannot start gives way": "A pod that has its permits but cannot start"
+            # So this pod has had the lock from the others, although the successor of one has taken its room.
+            self._deleted = Counter({fact.submission: self._deleted[fact.submission]})
         hold = self._state.scenario.hold_of(fact.submission.step)
         # Guarantee "A pod that cannot start gives way": "A Job or pipeline gives way only if none of its pods has
         # started."
