@@ -1,5 +1,5 @@
-#!lua name=konductor_a168fc052c
-local LIBRARY = 'konductor_a168fc052c'
+#!lua name=konductor_b2ef05d37e
+local LIBRARY = 'konductor_b2ef05d37e'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3849,6 +3849,7 @@ do
 local competitors = lib[158]
 local leader_of = lib[153]
 local legacy = lib[3]
+local is_parked = lib[14]
 local newest = lib[117]
 local read_request = lib[128]
 local memory_key, recall = lib[41], lib[43]
@@ -3917,6 +3918,9 @@ function ages.identify(request)
   request.work = own and own.hold or request.work
   if request.is_hold then
     request.work = string.gsub(request.holder, '%s', '+')
+    if is_parked(request.id) and not own then
+      ages.note_member(request)
+    end
     request.competitor, request.time = request.work, time_of_hold(request, items)
   end
   for _, item in ipairs(request.competitor ~= '' and items or {}) do

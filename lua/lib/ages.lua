@@ -4,6 +4,7 @@
 --@import competitors: competitors
 --@import enqueue: leader_of
 --@import legacy: legacy
+--@import names: is_parked
 --@import newest: newest
 --@import requests: read_request
 --@import retries: memory_key, recall
@@ -86,6 +87,11 @@ function ages.identify(request)
   request.work = own and own.hold or request.work
   if request.is_hold then
     request.work = string.gsub(request.holder, '%s', '+')
+    -- If the hold's barrier is open, the Job's pods ask under their own names, and must not lose to this request. The
+    -- Job keeps its own time until a pod joins.
+    if is_parked(request.id) and not own then
+      ages.note_member(request)
+    end
     request.competitor, request.time = request.work, time_of_hold(request, items)
   end
   for _, item in ipairs(request.competitor ~= '' and items or {}) do
@@ -101,7 +107,7 @@ function ages.identify(request)
   end
 end
 
--- Notes that the Job or task of a request has joined a hold. Its pods stay as old as that, also after the hold's end.
+-- Notes that the Job or task of a request belongs to a hold. Its pods keep the request's time after the hold's end.
 function ages.note_member(request)
   for _, item in ipairs(request.own_work ~= '' and ages.contested(request) or {}) do
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})

@@ -63,6 +63,41 @@ def test_a_job_does_not_lose_to_its_own_hold_after_the_barrier_has_opened(bench,
     assert (of_job(bench, 5, "second").wait().code, losers(mutex)) == (Code.QUEUED, [])
 
 
+def parked_step(bench, second, pod):
+    """Return what the controller asks for an unscheduled pod of the Job that was created in this second."""
+    name, job = f"job{second}-{pod}", JobStamp(f"job{second}", TIME + second * 1_000)
+    return bench.pod(name, "barrier/b/v1", job=job, is_hold=True, request=f"pod/uid-{name}")
+
+
+@pytest.mark.parametrize("on_conflict", POLICIES)
+def test_a_job_whose_barrier_is_open_does_not_lose_to_the_grant_for_its_unscheduled_pod(bench, on_conflict):
+    mutex = mutex_with(bench, on_conflict)
+    granted, follower = parked_step(bench, 1, "a"), parked_step(bench, 1, "b")
+    granted.wait()
+    follower.wait()
+    follower.cancel("abandoned")
+    own = of_job(bench, 1, "b")
+    assert own.wait().code == Code.QUEUED
+    granted.cancel("abandoned")
+    assert own.wait().granted
+    assert of_job(bench, 1, "a").wait().code == parked_step(bench, 1, "c").wait().code == Code.QUEUED
+    assert losers(mutex) == []
+
+
+def test_another_job_is_skipped_at_the_grant_for_an_unscheduled_pod(bench):
+    mutex_with(bench, "Skip")
+    parked_step(bench, 1, "a").wait()
+    assert of_job(bench, 2).wait().code == Code.SUPERSEDED
+
+
+def test_a_job_keeps_its_own_age_until_one_of_its_pods_has_joined_the_hold(bench):
+    mutex = mutex_with(bench, "KeepNewest")
+    runs(step(bench, "v1", 1))
+    parked_step(bench, 5, "a").wait()
+    of_job(bench, 3).wait()
+    assert (of_job(bench, 5).wait().code, losers(mutex)) == (Code.QUEUED, ["job3-a"])
+
+
 @pytest.mark.parametrize(
     "run,outcome,is_old",
     [

@@ -62,6 +62,8 @@ REPAIRED: Final = {
     "keeper-misses-term": "work=parallel lock=Replace restart=OnFailure",
     "failed-barrier-hides-superseded-hold": "created=in-turn rivals=two-newer lock=KeepNewest behind=nothing "
     "wait-mode=schedule hold=barrier app=fails-once event=barrier-failed",
+    "repeated-job-skips-itself": "work=parallel restart=FailJob lock=Skip wait-mode=schedule hold=barrier "
+    "event=run-repeated",
 }
 """The examples of former faults. Nothing excuses their findings."""
 
