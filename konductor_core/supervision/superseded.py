@@ -10,10 +10,12 @@ from konductor_core.flows.holds import TendedHold, Verdict, judge_barrier, read_
 from konductor_core.flows.maintenance.upkeep import note_hold
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading.snapshots import glance
+from konductor_core.gates.selections import is_of_run
 from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject
+from konductor_core.values.names import unescaped
 from konductor_core.work.arrivals.attempts import Attempt
 from konductor_core.work.arrivals.jobs import Job
 from konductor_core.work.arrivals.outcomes import fatal_waits, is_job_superseded, real_successes
@@ -28,8 +30,8 @@ if TYPE_CHECKING:
     from konductor_core.models import Failure, Status
     from konductor_core.values.shapes import Json
 
-    JobFinder = Callable[[str], tuple[Job, Sequence[Attempt]] | None]
-    """Returns the Job with a name, and its pods."""
+    JobFinder = Callable[[str], Sequence[tuple[Job, Sequence[Attempt]]]]
+    """Returns the Jobs of a name or a selector, each with its pods."""
 
 __all__ = [
     "are_superseded",
@@ -41,25 +43,26 @@ __all__ = [
 ]
 
 
-def _no_job(_name: str) -> None:
-    return None
+def _no_jobs(_name: str) -> tuple[()]:
+    return ()
 
 
-def are_superseded(namespace: str, waits: Iterable[str], find_job: JobFinder = _no_job) -> Flow[bool]:
+def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = _no_jobs) -> Flow[bool]:
     """Tell if some of these objects are closed, and each of those only because of superseded work.
 
-    A wait may also be for a Job. If that Job has ended in a wait of its own, that wait decides.
+    A wait may also be for Jobs. If one of them has ended in a wait of its own, that wait decides.
     """
     has_superseded = False
     pending = list(waits)
     for wait in pending:
-        kind, _, name = wait.partition("/")
-        if kind == "job":
-            job, pods = find_job(name) or (None, ())
-            if job and is_job_superseded(job, pods):
-                has_superseded = True
-            elif job and job.outcome != "Complete":
-                pending += [earlier for earlier in fatal_waits(pods) if earlier not in pending]
+        if wait.startswith(("job/", "job[")):
+            for job, pods in _awaited_jobs(wait, find_jobs):
+                if is_job_superseded(job, pods):
+                    has_superseded = True
+                elif job.outcome == "Failed" and not fatal_waits(pods):
+                    return False
+                elif job.outcome != "Complete":
+                    pending += [earlier for earlier in fatal_waits(pods) if earlier not in pending]
             continue
         status = yield from _read(namespace, wait)
         if isinstance(status, BarrierStatus | WaitGroupStatus | GateStatus) and status.is_superseded:
@@ -67,6 +70,20 @@ def are_superseded(namespace: str, waits: Iterable[str], find_job: JobFinder = _
         elif status is None or status.phase not in {"Open", "Done"}:
             return False
     return has_superseded
+
+
+def _awaited_jobs(wait: str, find_jobs: JobFinder) -> Sequence[tuple[Job, Sequence[Attempt]]]:
+    """Return the Jobs of `job/x` or `job[app=x]`. `job[app=x]/v2` selects only those of the run v2."""
+    if wait.startswith("job/"):
+        return find_jobs(wait.removeprefix("job/"))
+    labels, _, key = wait.removeprefix("job[").partition("]")
+    run = unescaped(key.removeprefix("/"))
+    # A Job without known pods may be of this run. It cannot show as superseded, but it can have failed.
+    return [
+        (job, pods)
+        for job, pods in find_jobs(f"[{labels}]")
+        if not pods or is_of_run(pods[0].run, run, is_selected=True)
+    ]
 
 
 def _read(namespace: str, wait: str) -> Flow[Status | None]:
@@ -81,7 +98,7 @@ def _read(namespace: str, wait: str) -> Flow[Status | None]:
 
 
 def with_followers(
-    place: ObjectRef, expected: Collection[Expected], before: Iterable[Failure] = (), find_job: JobFinder = _no_job
+    place: ObjectRef, expected: Collection[Expected], before: Iterable[Failure] = (), find_jobs: JobFinder = _no_jobs
 ) -> Flow[list[Expected]]:
     """Return the participants of a barrier or wait group, with `follows_superseded` set in their failures.
 
@@ -104,7 +121,7 @@ def with_followers(
             failure = replace(failure, is_superseded=known.is_superseded, follows_superseded=known.follows_superseded)
         elif failure and failure.needs_action:
             if row.fatal_waits not in follows:
-                follows[row.fatal_waits] = yield from are_superseded(place.namespace, row.fatal_waits, find_job)
+                follows[row.fatal_waits] = yield from are_superseded(place.namespace, row.fatal_waits, find_jobs)
             failure = replace(failure, follows_superseded=follows[row.fatal_waits])
         rows.append(row._replace(failure=failure))
     return rows

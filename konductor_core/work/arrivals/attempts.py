@@ -123,7 +123,7 @@ class Attempt:
     awaited: tuple[str, ...] = ()
     called_waits: tuple[str, ...] = ()
     gated_for: tuple[str, ...] = ()
-    """The Jobs and latches of its namespace in its `wait-for`, unless it has passed its scheduling gate."""
+    """The Jobs, selectors and latches of its namespace in its `wait-for`, unless it has passed its scheduling gate."""
     locks: tuple[str, ...] = field(default=(), compare=False)
     hold: str = field(default="", compare=False)
     run: str = ""
@@ -322,11 +322,11 @@ def _gated_for(asked: Coordination, pod: KubePod) -> tuple[str, ...]:
     awaited = []
     for condition in asked.conditions:
         ref = reference_of(condition, pod.namespace)
-        if isinstance(condition, JobSelector):
+        if ref.namespace != pod.namespace:
             continue
-        if ref.namespace == pod.namespace and ref.kind == "Job":
+        if ref.kind == "Job" and not isinstance(condition, JobSelector):
             awaited.append(ref.id)
-        elif ref.namespace == pod.namespace and condition.wanted in {"Open", "Done"}:
+        elif condition.wanted in {"Open", "Done"} or (ref.kind == "Job" and condition.wanted == "Complete"):
             awaited.append(ref._replace(key=ref.key or asked.run).id)
     return tuple(awaited)
 

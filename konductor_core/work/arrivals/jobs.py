@@ -44,6 +44,7 @@ class Job:
     name: str
     uid: str
     work: str
+    labels: Mapping[str, str] = field(default_factory=dict, hash=False)
     completions: int = 1
     size: int = 1
     by_index: bool = False
@@ -136,6 +137,7 @@ class Job:
         moment = scheduled_time(metadata, None)
         return replace(
             cls.progress_of(job),
+            labels=job.own_labels,
             completions=spec.get("completions") or 0,
             size=job.size,
             by_index=by_index,

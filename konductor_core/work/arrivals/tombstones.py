@@ -47,7 +47,7 @@ _LATER_FIELDS: Final = {
 }
 OPTIONAL: Final = "optional"
 """The key of the data with the fields that 0.2.0 would refuse in `MORE`. Readers ignore unknown ones here."""
-_OPTIONAL_FIELDS: Final = ("hold", "locks", "time_ms", "is_last_try", "deleted_ms", "gated_for")
+_OPTIONAL_FIELDS: Final = ("hold", "locks", "time_ms", "is_last_try", "deleted_ms", "gated_for", "labels")
 MAX_TEMPLATES: Final = 100
 
 
@@ -106,7 +106,7 @@ def _with_optional(deleted: Attempt | Job, optional: dict[str, Any]) -> Attempt 
     if isinstance(deleted, Attempt):
         return _with_pod_fields(deleted, optional)
     templates = tuple(map(_with_pod_fields, deleted.templates, optional["templates"]))
-    return replace(deleted, time_ms=optional["time_ms"], templates=templates)
+    return replace(deleted, time_ms=optional["time_ms"], labels=optional.get("labels", {}), templates=templates)
 
 
 def _with_pod_fields(pod: Attempt, optional: dict[str, Any]) -> Attempt:

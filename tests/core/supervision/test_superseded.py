@@ -171,5 +171,5 @@ def test_a_deleted_job_whose_wait_for_names_superseded_work_is_no_failure(awaite
     }
     row = counted(job("deleted"), replace(gated(awaited, phase="Pending"), gone=True)).expected["j"]
     with pytest.raises(StopIteration) as stop:
-        next(are_superseded("etl", row.fatal_waits, jobs.get))
+        next(are_superseded("etl", row.fatal_waits, lambda name: [jobs[name]] if name in jobs else []))
     assert stop.value.value == is_excused

@@ -45,7 +45,7 @@ def explained(*objects, **status):
     return told("barrier/b", barrier("b", 1, waiters=("load",), failures=failures, **status))
 
 
-def gated(wait_for, **status):
-    body = pod_body(job="j", annotations=asked(wait_for=wait_for))
+def gated(wait_for, run="", **status):
+    body = pod_body(job="j", annotations=asked(wait_for=wait_for, **({"run": run} if run else {})))
     body["spec"]["schedulingGates"] = [{"name": SCHEDULING_GATE}]
     return Attempt.of(body | {"status": status})

@@ -64,6 +64,8 @@ REPAIRED: Final = {
     "wait-mode=schedule hold=barrier app=fails-once event=barrier-failed",
     "repeated-job-skips-itself": "work=parallel restart=FailJob lock=Skip wait-mode=schedule hold=barrier "
     "event=run-repeated",
+    "deleted-waiter-of-superseded-selection": "restart=FailJob lock=Replace behind=selector hold=barrier "
+    "event=paused-first",
 }
 """The examples of former faults. Nothing excuses their findings."""
 

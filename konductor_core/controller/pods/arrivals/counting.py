@@ -225,8 +225,8 @@ class Arrivals:
         now = asyncio.get_running_loop().time()
         if place in self._listed_at and (pause := self._listed_at[place] + LIST_SPACING - now) > 0:
             return pause
-        before, find_job = self._failures.get(place, ()), partial(self._ledger.find_job, place.namespace)
-        expected = await self._store.run(with_followers(place, found.expected.values(), before, find_job))
+        before, find_jobs = self._failures.get(place, ()), partial(self._ledger.find_jobs, place.namespace)
+        expected = await self._store.run(with_followers(place, found.expected.values(), before, find_jobs))
         self._failures[place] = [row.failure for row in expected if row.failure]
         epoch = own.id if own else ""
         report = upkeep.report(

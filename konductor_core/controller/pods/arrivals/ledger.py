@@ -16,6 +16,7 @@ from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import JOB_UID
+from konductor_core.values.selectors import is_selector, selects
 from konductor_core.work.arrivals import tombstones
 from konductor_core.work.arrivals.attempts import Attempt
 from konductor_core.work.arrivals.jobs import Job
@@ -107,13 +108,15 @@ class Ledger:
         await self._tombstone_watch.synced.wait()
         return self._pods_of(uid)
 
-    def find_job(self, namespace: str, name: str) -> tuple[Job, list[Attempt]] | None:
-        """Return the newest known Job with a name, and its pods."""
-        named = [job for job in self.jobs.values() if (job.namespace, job.name) == (namespace, name)]
-        job = self.living.items.get(ObjectRef("Job", namespace, name)) or max(
-            named, key=lambda job: job.created_ms, default=None
-        )
-        return (job, self._pods_of(job.uid)) if job else None
+    def find_jobs(self, namespace: str, name: str) -> list[tuple[Job, list[Attempt]]]:
+        """Return the known Jobs of a name or a selector with their pods. Only the newest attempt at a work counts."""
+        jobs = [job for job in self.jobs.values() if job.namespace == namespace]
+        jobs.sort(key=lambda job: (job.created_ms, not job.gone))
+        if is_selector(name):
+            newest = {job.work: job for job in jobs if selects(name, job.labels)}
+        else:
+            newest = {job.name: job for job in jobs if job.name == name}
+        return [(job, self._pods_of(job.uid)) for job in newest.values()]
 
     def _pods_of(self, uid: str) -> list[Attempt]:
         pods = map(self.pods.items.get, self._job_pods.get(uid, {uid}))

@@ -195,6 +195,7 @@ def test_a_job_that_is_listed_again_is_not_deleted():
     [
         pod("crash signalled", job="j", annotations=asked(wait_gate="g", acquire_mutex="m", on_lost="signal")),
         job("Failed", spec=indexed(3), owner="JobSet", completedIndexes="0", failedIndexes="1-2"),
+        replace(job("Failed"), labels={"step": "deploy"}),
     ],
 )
 def test_a_tombstone_has_all_that_was_known(deleted):
@@ -210,6 +211,13 @@ def test_a_tombstone_of_format_3_is_read():
     old = json.loads(data_of(Job.of(job_body("Failed", spec=indexed(3))))["job"]) | {"stand_in": fields}
     deleted = buried({"job": json.dumps(old)})
     assert (deleted.size, deleted.templates[0].targets[0].object) == (3, "barrier/b")
+
+
+def test_a_tombstone_of_format_7_is_read_without_labels():
+    data = data_of(job("Failed"))
+    optional = json.loads(data["optional"])
+    del optional["labels"]
+    assert buried(data | {"optional": json.dumps(optional)}) == job("Failed")
 
 
 def test_a_tombstone_has_no_field_that_format_3_refuses():
