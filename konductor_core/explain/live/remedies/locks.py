@@ -73,7 +73,10 @@ def of_holders(graph: WaitGraph, leases: Sequence[Held], when: str) -> Iterator[
     else:
         yield Remedy(f"{when}stop {held.holder}, which releases {held.ref.id}")
     if graph.awaits_readiness(held) and not held.lease.due_ms:
-        yield Remedy(f"if its replacements hang too, give {held.ref.parent.id} a maxHold, so that each gives way")
+        yield Remedy(
+            f"if its replacements hang too, give {held.ref.parent.id} a maxHold, so that each gives way",
+            risk="maxHold stops every holder that takes longer, even during a migration",
+        )
     yield from releasing_by_force(leases[:HOLDERS_MOST])
 
 

@@ -121,6 +121,7 @@ async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kin
     "host, state, words",
     [
         ("etl", "first-run", ["and is not ready yet", "it releases when its pod is ready", "give mutex/m a maxHold"]),
+        ("etl", "first-run", ["maxHold stops every holder that takes longer"]),
         ("warehouse", "first-run", ["and is not ready yet", "describe pod a"]),
         ("etl", "backing-off", ["a cannot start: container app-0 exited with code 3", "logs pod/a"]),
     ],
