@@ -231,3 +231,14 @@ async def test_a_release_during_an_audit_is_no_loss(world):
     await replica.reconnect()
     assert is_recorded(world, "a")
     assert_left_alone(world)
+
+
+async def test_a_program_that_has_joined_the_lease_of_its_pod_keeps_it(world):
+    replica = await leading(world)
+    await add_replicas(world, "a", "b")
+    world.hold(M, "a", client="program")
+    await change(world, replica, "a", READY)
+    await world.wait(BOUND_INTERVAL + SWEEP_INTERVAL)
+    (lease,) = world.handle(M).status().holders
+    assert (lease.holder, is_recorded(world, "a"), is_gated(world, "b")) == ("a", True, True)
+    assert_left_alone(world)
