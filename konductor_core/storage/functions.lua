@@ -1,5 +1,5 @@
-#!lua name=konductor_b2ef05d37e
-local LIBRARY = 'konductor_b2ef05d37e'
+#!lua name=konductor_44542f3439
+local LIBRARY = 'konductor_44542f3439'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -3906,6 +3906,16 @@ local function time_of_hold(request, items)
   end
   return time
 end
+local function note_parked_hold(request, items)
+  for _, item in ipairs(items) do
+    if item.object.conflict == 'Skip' and is_parked(request.id) and request.own_work ~= '' then
+      call('SET', memory_key(item.object, 'parked/' .. request.own_work), request.work, 'PX', POD_MEMORY)
+    end
+  end
+end
+function ages.is_own_work(object, request, work)
+  return request.work ~= '' and (request.work == work or recall(object, 'parked/' .. request.work) == work)
+end
 function ages.identify(request)
   local items = ages.contested(request)
   if #items == 0 or request.competitor then
@@ -3918,10 +3928,8 @@ function ages.identify(request)
   request.work = own and own.hold or request.work
   if request.is_hold then
     request.work = string.gsub(request.holder, '%s', '+')
-    if is_parked(request.id) and not own then
-      ages.note_member(request)
-    end
     request.competitor, request.time = request.work, time_of_hold(request, items)
+    note_parked_hold(request, items)
   end
   for _, item in ipairs(request.competitor ~= '' and items or {}) do
     local stored = competitors.get(item.object, request.competitor)
@@ -3966,7 +3974,7 @@ local function winner_over(object, request)
   if holder == request.holder or not request.time then
     return nil
   elseif object.conflict == 'Skip' then
-    return (request.work == '' or request.work ~= latest.work) and holder or nil
+    return not ages.is_own_work(object, request, latest.work) and holder or nil
   end
   return newest.supersedes(object, request.time) and latest.holder or nil
 end

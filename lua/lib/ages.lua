@@ -74,6 +74,21 @@ local function time_of_hold(request, items)
   return time
 end
 
+-- Notes in the name of which hold the controller asks for an unscheduled pod of a Job or task.
+local function note_parked_hold(request, items)
+  for _, item in ipairs(items) do
+    if item.object.conflict == 'Skip' and is_parked(request.id) and request.own_work ~= '' then
+      call('SET', memory_key(item.object, 'parked/' .. request.own_work), request.work, 'PX', POD_MEMORY)
+    end
+  end
+end
+
+-- True if a mutex that was granted to `work` is held for the request's own work. If the barrier of a hold is open, a
+-- pod asks under its own name, while the hold may still have the grant for another pod of its Job.
+function ages.is_own_work(object, request, work)
+  return request.work ~= '' and (request.work == work or recall(object, 'parked/' .. request.work) == work)
+end
+
 -- Gives a request its `time`, its `work`, and the name of its `competitor`.
 function ages.identify(request)
   local items = ages.contested(request)
@@ -87,12 +102,8 @@ function ages.identify(request)
   request.work = own and own.hold or request.work
   if request.is_hold then
     request.work = string.gsub(request.holder, '%s', '+')
-    -- If the hold's barrier is open, the Job's pods ask under their own names, and must not lose to this request. The
-    -- Job keeps its own time until a pod joins.
-    if is_parked(request.id) and not own then
-      ages.note_member(request)
-    end
     request.competitor, request.time = request.work, time_of_hold(request, items)
+    note_parked_hold(request, items)
   end
   for _, item in ipairs(request.competitor ~= '' and items or {}) do
     local stored = competitors.get(item.object, request.competitor)
@@ -107,7 +118,7 @@ function ages.identify(request)
   end
 end
 
--- Notes that the Job or task of a request belongs to a hold. Its pods keep the request's time after the hold's end.
+-- Notes that the Job or task of a request has joined a hold. Its pods stay as old as that, also after the hold's end.
 function ages.note_member(request)
   for _, item in ipairs(request.own_work ~= '' and ages.contested(request) or {}) do
     competitors.put(item.object, {name = request.own_work, time = request.time, hold = request.work})

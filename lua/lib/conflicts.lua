@@ -34,7 +34,7 @@ local function winner_over(object, request)
   if holder == request.holder or not request.time then
     return nil
   elseif object.conflict == 'Skip' then
-    return (request.work == '' or request.work ~= latest.work) and holder or nil
+    return not ages.is_own_work(object, request, latest.work) and holder or nil
   end
   return newest.supersedes(object, request.time) and latest.holder or nil
 end

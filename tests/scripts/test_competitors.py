@@ -80,7 +80,7 @@ def test_a_job_whose_barrier_is_open_does_not_lose_to_the_grant_for_its_unschedu
     assert own.wait().code == Code.QUEUED
     granted.cancel("abandoned")
     assert own.wait().granted
-    assert of_job(bench, 1, "a").wait().code == parked_step(bench, 1, "c").wait().code == Code.QUEUED
+    assert of_job(bench, 1, "a").wait().code == Code.QUEUED
     assert losers(mutex) == []
 
 
@@ -90,12 +90,19 @@ def test_another_job_is_skipped_at_the_grant_for_an_unscheduled_pod(bench):
     assert of_job(bench, 2).wait().code == Code.SUPERSEDED
 
 
-def test_a_job_keeps_its_own_age_until_one_of_its_pods_has_joined_the_hold(bench):
-    mutex = mutex_with(bench, "KeepNewest")
-    runs(step(bench, "v1", 1))
-    parked_step(bench, 5, "a").wait()
-    of_job(bench, 3).wait()
-    assert (of_job(bench, 5).wait().code, losers(mutex)) == (Code.QUEUED, ["job3-a"])
+@pytest.mark.parametrize("asks_early", [False, True])
+def test_another_job_of_a_run_whose_barrier_is_open_is_skipped(bench, asks_early):
+    mutex_with(bench, "Skip")
+    granted, follower = parked_step(bench, 1, "a"), parked_step(bench, 2, "a")
+    first, second = of_job(bench, 1, "b"), of_job(bench, 2)
+    granted.wait()
+    follower.wait()
+    follower.cancel("abandoned")
+    first.wait()
+    if asks_early:
+        assert second.wait().code == Code.QUEUED
+    granted.cancel("abandoned")
+    assert (first.wait().code, second.wait().code) == (Code.GRANTED, Code.SUPERSEDED)
 
 
 @pytest.mark.parametrize(
