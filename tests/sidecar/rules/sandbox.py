@@ -1,6 +1,6 @@
 """The sidecar's containers in one process: on fakeredis, with clocks that only the test or a sleep moves.
 
-Nothing renews a lease in the background, except in `test_renewal.py`. A container that sleeps or reports a wait calls
+No thread renews a lease, except in `test_renewal.py`. A container that sleeps or reports a wait calls
 `meanwhile`, in which the test plays the other containers and the rivals.
 """
 
