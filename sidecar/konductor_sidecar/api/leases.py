@@ -69,7 +69,7 @@ class Leases:
     async def _renew(self, ref: ObjectRef, body: Body) -> Document:
         ttl, held = body.ttl(), self._find(ref, body)
         body.done()
-        await held.lease.renew(ttl)
+        await self._ledger.renew(held, ttl)
         return self._describe(held)
 
     async def _release(self, ref: ObjectRef, body: Body) -> Document:

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from konductor_core.errors import KonductorError
+from konductor_core.errors import KonductorError, LeaseLost
 from konductor_sidecar._async.ledger import AsyncHeld, AsyncLedger
-from konductor_sidecar.volume import RELEASED, as_grant
+from konductor_sidecar.volume import LOST, RELEASED, as_grant
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from konductor_core.handles._async.once import AsyncRun
+    from konductor_core.handles.async_lease import AsyncLease
+    from konductor_core.values.durations import Duration
 
 __all__ = ["ApiLedger"]
 
@@ -26,18 +29,44 @@ class ApiLedger(AsyncLedger):
         """Acquire permits of `semaphore/x` for a container of the pod that calls the API."""
         known = self.find(target, self.holder(target, holder))
         held = AsyncHeld(renewing=renew and known is None)
-        note_lost = partial(self._note_lost, held)
+        note_lost = partial(self._note_lost, held) if known is None else None
         lease = await self._handle(target).take(permits, holder=holder, renew=held.renewing, on_lost=note_lost, **ask)
-        grant = as_grant(target, lease)._replace(shown=False)
         if known is None:
-            held.grant, held.lease, known = grant, lease, held
+            held.grant, held.lease = as_grant(target, lease)._replace(shown=False), lease
             self.entries.append(held)
-        else:  # the same holder keeps its lease, perhaps with another number of permits
-            known.grant = grant._replace(shown=known.grant.shown)
-            await known.lease.renew(ask.get("ttl"))
+        else:
+            held = known
+            await self._update(held, lease, ask.get("ttl"))
         self.save()
         self.wake()
-        return known
+        return held
+
+    async def _update(self, held: AsyncHeld, repeated: AsyncLease, ttl: Duration | None) -> None:
+        """Apply a holder's second request, which may change its permits. Raises `LeaseLost`."""
+        if repeated.token == held.grant.token:
+            held.grant = as_grant(held.grant.object, repeated)._replace(shown=held.grant.shown)
+        try:
+            await self.renew(held, ttl)
+        except LeaseLost:
+            # Redis has made a new grant. Unless another request has got it too, it would block others for a whole TTL.
+            if self.find(held.grant.object, held.grant.holder) is None:
+                with suppress(KonductorError):
+                    await repeated.release()
+            raise
+
+    async def renew(self, held: AsyncHeld, ttl: Duration | None) -> None:
+        """Renew a lease for a container. Raises `LeaseLost`."""
+        try:
+            await held.lease.renew(ttl)
+        except LeaseLost:
+            if held.lease._is_given_up:  # noqa: SLF001 - our own
+                raise  # the pod's own release has overtaken this renewal
+            # The lease tells only this caller and stops its renewal, so nothing else would notice the loss.
+            if held.renewing:
+                self._note_lost(held, held.lease)
+            else:
+                held.state = LOST
+            raise
 
     def holder(self, target: str, name: str | None) -> str | None:
         """Return the name under which `semaphore/x` lists a holder, if one is named."""

@@ -1,15 +1,21 @@
 """When a keeper that serves the API starts and ends renewal. Its real tasks run, in virtual time."""
 
 import asyncio
+import json
 
 import fakeredis
 import pytest
 
 from konductor_core.aio import AsyncKonductor
+from konductor_core.errors import LeaseLost
 from konductor_core.flows.acquisition import leases
 from konductor_core.settings.config import Settings
+from konductor_core.values.identity import ObjectRef
+from konductor_sidecar.api.documents import Body
+from konductor_sidecar.api.leases import Leases
 from konductor_sidecar.api.ledger import ApiLedger
 from konductor_sidecar.init_end import end_init
+from tests.sidecar.rules.keeping import reports
 from tests.sidecar.rules.sandbox import GPU, LOAD, TTL
 from tests.sidecar.running import UID
 from tests.support.clocks import SkippingLoop
@@ -17,7 +23,7 @@ from tests.support.servers import PATIENCE
 
 
 class Keeper:
-    """The ledger of such a keeper. Its tasks make progress only during `run` and `renewed`."""
+    """The ledger of such a keeper. Its tasks make progress only during the calls of this class."""
 
     def __init__(self, sandbox, monkeypatch, runner, client):
         self._sandbox, self._renewals = sandbox, set()
@@ -38,8 +44,16 @@ class Keeper:
         self.run(self.ledger.adopt_all(queues=False))
         self.ledger.begin()
 
-    def acquire(self, name, *, renew=True):
-        return self.run(self.ledger.acquire(name, 1, holder="worker", renew=renew, timeout=0))
+    def post(self, name, verb, **fields):
+        ref = ObjectRef.parse(name)
+        return self.run(Leases(self.ledger).verbs[ref.kind, verb](ref, Body(json.dumps(fields).encode())))
+
+    def acquire(self, name, **fields):
+        return self.post(name, "acquire", holder="worker", **fields)
+
+    def states(self):
+        self.run(self.ledger.check())
+        return [(held.grant.object, held.state) for held in self.ledger.entries]
 
     def renewed(self):
         """Let two TTLs pass, and return the objects for which a renewal was tried."""
@@ -77,9 +91,9 @@ def test_renewal_starts_only_for_the_request_that_asks_for_it(sandbox, keeper):
 def test_renewal_ends_only_for_the_lease_that_a_container_releases(sandbox, keeper, requests):
     keeper.acquire(GPU)
     for _ in range(requests):
-        held = keeper.acquire(LOAD)
+        keeper.acquire(LOAD)
     assert keeper.renewed() == {LOAD, GPU}
-    keeper.run(keeper.ledger.release(held))
+    keeper.post(LOAD, "release")
     assert (keeper.renewed(), sandbox.holders(LOAD), sandbox.losses) == ({GPU}, [], [])
 
 
@@ -116,3 +130,39 @@ def test_renewal_ends_only_for_the_lease_that_it_finds_lost(sandbox, keeper):
     assert keeper.renewed() == {LOAD, GPU}
     assert keeper.renewed() == {GPU}
     assert (sandbox.losses, sandbox.shown(), sandbox.holders(GPU)) == ([(LOAD, leases.ENDED)], "lost", ["load-1"])
+
+
+@pytest.mark.parametrize("verb", ["renew", "acquire"])
+def test_the_keeper_reacts_to_a_loss_that_a_request_finds_first(sandbox, keeper, verb):
+    keeper.take_over(LOAD, GPU)
+    keeper.renewed()
+    token = sandbox.lease().token
+    sandbox.k.semaphore("load").force_release("load-1")
+    with pytest.raises(LeaseLost):
+        keeper.post(LOAD, verb, holder="load-1")
+    assert keeper.states() == [(GPU, "held"), (LOAD, "lost")]
+    assert (sandbox.losses, sandbox.shown(), sandbox.holders()) == ([(LOAD, leases.ENDED)], "lost", [])
+    assert [report[:2] for report in reports(sandbox)] == [("load-1", token)]
+    assert keeper.renewed() == {GPU}
+
+
+@pytest.mark.parametrize("verb", ["renew", "acquire"])
+@pytest.mark.parametrize("renew, losses", [(True, [(LOAD, leases.ENDED)]), (False, [])])
+def test_a_holder_acquires_again_once_it_has_learnt_of_its_loss(sandbox, keeper, verb, renew, losses):
+    first = keeper.acquire(LOAD, renew=renew)
+    sandbox.k.semaphore("load").force_release("worker")
+    fields = {"renew": renew} if verb == "acquire" else {}
+    with pytest.raises(LeaseLost):
+        keeper.post(LOAD, verb, holder="worker", **fields)
+    assert sandbox.holders() == []
+    assert keeper.acquire(LOAD, renew=renew)["token"] > first["token"]
+    assert keeper.states() == [(LOAD, "lost"), (LOAD, "held")]
+    assert (sandbox.holders(), sandbox.losses) == (["worker"], losses)
+
+
+def test_a_renewal_that_crosses_the_pods_own_release_is_no_loss(sandbox, keeper):
+    keeper.acquire(LOAD)
+    keeper.run(keeper.ledger.held[0].lease.release())  # Redis has released it, and the ledger awaits the reply
+    with pytest.raises(LeaseLost):
+        keeper.post(LOAD, "renew")
+    assert sandbox.losses == []
