@@ -36,6 +36,9 @@ class ApiLedger(AsyncLedger):
             self.entries.append(held)
         else:
             held = known
+            if renew and not held.lease._is_given_up:  # noqa: SLF001 - our own
+                # The first request may have declined renewal. The renewal in `_update` starts the background task.
+                held.renewing = held.lease._renewing = True  # noqa: SLF001 - our own
             await self._update(held, lease, ask.get("ttl"))
         self.save()
         self.wake()

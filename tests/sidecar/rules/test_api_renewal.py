@@ -166,3 +166,13 @@ def test_a_renewal_that_crosses_the_pods_own_release_is_no_loss(sandbox, keeper)
     with pytest.raises(LeaseLost):
         keeper.post(LOAD, "renew")
     assert sandbox.losses == []
+
+
+@pytest.mark.parametrize("first, second", [(False, True), (True, False)])
+def test_a_lease_is_renewed_once_any_request_of_its_holder_has_asked_for_that(sandbox, keeper, first, second):
+    token = keeper.acquire(LOAD, renew=first)["token"]
+    keeper.acquire(LOAD, renew=second)
+    assert keeper.renewed() == {LOAD}
+    assert (sandbox.lease().token, keeper.states()) == (token, [(LOAD, "held")])
+    keeper.post(LOAD, "release")
+    assert (keeper.renewed(), sandbox.holders(), sandbox.losses) == (set(), [], [])
