@@ -59,12 +59,12 @@ class Body:
             raise InvalidInput(f"{name} {_shown(value)} is not a whole number")
         return value
 
-    def flag(self, name: str, *, default: bool) -> bool:
-        """Return true or false."""
+    def flag(self, name: str) -> bool | None:
+        """Return true or false, or None if it is absent."""
         value = self._get(name)
         if value is not None and not isinstance(value, bool):
             raise InvalidInput(f"{name} {_shown(value)} is neither true nor false")
-        return default if value is None else value
+        return value
 
     def ttl(self) -> str | None:
         """Return the duration `ttl`, or None if it is absent."""

@@ -74,7 +74,7 @@ class Latches:
         }
 
     async def _wait_done(self, ref: ObjectRef, body: Body) -> Document:
-        timeout, allow_idle = body.timeout("30s"), body.flag("allowIdle", default=False)
+        timeout, allow_idle = body.timeout("30s"), body.flag("allowIdle") or False
         body.done()
         finished = await handle(self._k, ref).wait(timeout, allow_idle=allow_idle)
         phase = "Done" if finished.added else "Idle"

@@ -56,7 +56,7 @@ class Leases:
     async def _acquire(self, ref: ObjectRef, body: Body) -> Document:
         permits, holder, ttl = _amount(ref, body), body.text("holder"), body.ttl()
         priority = None if ref.kind is Kind.ONCE else body.whole("priority")
-        timeout, renew = body.timeout("0"), body.flag("renew", default=True)
+        timeout, renew = body.timeout("0"), body.flag("renew")
         body.done()
         if sum(not each.grant.shown for each in self._ledger.held) >= MAX_LEASES:
             what = f"this pod holds {MAX_LEASES} leases already"

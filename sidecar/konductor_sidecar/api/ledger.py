@@ -25,10 +25,21 @@ T = TypeVar("T")
 class ApiLedger(AsyncLedger):
     """All leases of the pod."""
 
-    async def acquire(self, target: str, permits: int, *, holder: str | None, renew: bool, **ask: Any) -> AsyncHeld:  # noqa: ANN401 - as the library takes them
-        """Acquire permits of `semaphore/x` for a container of the pod that calls the API."""
+    async def acquire(
+        self,
+        target: str,
+        permits: int,
+        *,
+        holder: str | None,
+        renew: bool | None,
+        **ask: Any,  # noqa: ANN401 - as the library takes them
+    ) -> AsyncHeld:
+        """Acquire permits of `semaphore/x` for a container of the pod that calls the API.
+
+        If `renew` is None, a new lease is renewed, and a lease that the holder already has keeps its setting.
+        """
         known = self.find(target, self.holder(target, holder))
-        held = AsyncHeld(renewing=renew and known is None)
+        held = AsyncHeld(renewing=known is None and renew is not False)
         note_lost = partial(self._note_lost, held) if known is None else None
         lease = await self._handle(target).take(permits, holder=holder, renew=held.renewing, on_lost=note_lost, **ask)
         if known is None:

@@ -176,3 +176,10 @@ def test_a_lease_is_renewed_once_any_request_of_its_holder_has_asked_for_that(sa
     assert (sandbox.lease().token, keeper.states()) == (token, [(LOAD, "held")])
     keeper.post(LOAD, "release")
     assert (keeper.renewed(), sandbox.holders(), sandbox.losses) == (set(), [], [])
+
+
+def test_a_second_request_without_the_field_leaves_renewal_to_the_program(sandbox, keeper):
+    """A program that renews by itself relies on the expiry in case that it hangs."""
+    keeper.acquire(LOAD, renew=False)
+    keeper.acquire(LOAD)
+    assert (keeper.renewed(), sandbox.holders(), sandbox.losses) == (set(), [], [])
