@@ -48,4 +48,5 @@ with DAG("cleared", schedule=None):
     task(load, **task_callbacks("loaded"))()
 
 with DAG("rescheduled", schedule=None):
-    KonductorSensor(task_id="wait", target="gate/later", poke_interval=1)
+    # Airflow fails a sensor that is due again before the scheduler's next loop has read the result of the last poke.
+    KonductorSensor(task_id="wait", target="gate/later", poke_interval=15)
