@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
-__all__ = ["FIFTH", "FIRST", "FOURTH", "SECOND", "SEVENTH", "SIXTH", "THIRD", "releases", "since"]
+__all__ = ["EIGHTH", "FIFTH", "FIRST", "FOURTH", "SECOND", "SEVENTH", "SIXTH", "THIRD", "releases", "since"]
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 
@@ -18,11 +18,12 @@ FOURTH: Final = "d57fbae"  # 0.2.0: members, holds, slots and pauses
 FIFTH: Final = "1a0a83f"  # 0.3.0: installations, hold records and history
 SIXTH: Final = "c0dd69f"  # 0.4.0: WaitRecords and bound leases
 SEVENTH: Final = "ac4b9be"  # 0.5.0: partial WaitRecords, and selectors in them
+EIGHTH: Final = "dbce9f9"  # 0.6.0: outcomes and proofs
 
 
 def releases() -> list[str]:
     """Return the commit or the tag of every release, the oldest first."""
-    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, *_tags()]
+    return [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, *_tags()]
 
 
 def since(release: str) -> list[str]:

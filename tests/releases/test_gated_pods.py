@@ -10,7 +10,7 @@ from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.api import JOBS, PODS, WAIT_RECORDS
 from tests.controller.program import process
 from tests.controller.stage import Stage, eventually
-from tools.releases import SEVENTH, SIXTH, since
+from tools.releases import EIGHTH, SEVENTH, SIXTH, since
 
 pytestmark = pytest.mark.extended
 
@@ -98,7 +98,10 @@ async def add_ended_job(stage, name, state):
 
 @pytest.mark.parametrize("release", since(SEVENTH), indirect=True)
 @pytest.mark.parametrize("record", ["complete", "partial"])
-async def test_records_of_names_and_selectors_outlast_their_jobs(versions, any_server, tmp_path, monkeypatch, record):
+async def test_records_of_names_and_selectors_outlast_their_jobs(
+    versions, any_server, tmp_path, monkeypatch, *, release, record
+):
+    writes_outcomes, reads_outcomes = (not path or release in since(EIGHTH) for path in versions)
     jobs = {"migrate": "Complete", "audit": "Failed", "extract-a": "Complete", "extract-b": "Complete"}
     wait_for = "job/migrate, job/audit=Finished, job[stage=extract]:2, job/last"
     passed = {"etl/job/migrate=Complete", "etl/job/audit=Finished", "etl/job[stage=extract]=Complete:2"}
@@ -109,8 +112,7 @@ async def test_records_of_names_and_selectors_outlast_their_jobs(versions, any_s
             await add_gated(stage, "first", creationTimestamp="2026-01-01T00:00:00Z", **waiter)
             for name, state in jobs.items():
                 await add_ended_job(stage, name, state)
-            has_outcomes = not versions[0]
-            await eventually(lambda: recorded(stage) == (set(jobs) if has_outcomes else passed), "all is recorded")
+            await eventually(lambda: recorded(stage) == (set(jobs) if writes_outcomes else passed), "all is recorded")
             if record == "complete":
                 await add_ended_job(stage, "last", "Complete")
                 await starts(stage, "first")
@@ -124,8 +126,30 @@ async def test_records_of_names_and_selectors_outlast_their_jobs(versions, any_s
                 await eventually(lambda: "job/last" in str(stage.api.events("replacement")), "it waits for the rest")
                 assert stage.api.get_object(PODS, "etl", "replacement")["spec"]["schedulingGates"]
                 # 0.5.0 ignores outcomes, and needs the Jobs again.
-                assert ("job/migrate" in str(stage.api.events("replacement"))) == has_outcomes
-                for name, state in jobs.items() if has_outcomes else ():
+                assert ("job/migrate" in str(stage.api.events("replacement"))) != reads_outcomes
+                for name, state in () if reads_outcomes else jobs.items():
                     await add_ended_job(stage, name, state)
                 await add_ended_job(stage, "last", "Complete")
             await starts(stage, "replacement")
+
+
+@pytest.mark.parametrize("release", since(EIGHTH), indirect=True)
+async def test_the_proof_of_a_template_without_pods_outlasts_its_job(versions, any_server, tmp_path, monkeypatch):
+    run = {"konductor.io/run": "v1"}
+    annotations = {"konductor.io/wait-for": "job/migrate", **run}
+    async with Stage(any_server.url) as stage:
+        waiting = {"suspend": True, "template": {"metadata": {"annotations": annotations}}}
+        await stage.api.add(JOBS, "load", "etl", spec=waiting)
+        migration = {"template": {"metadata": {"annotations": run}}}
+        await stage.api.add(JOBS, "migrate", "etl", spec=migration, status=workloads.ended("Complete"))
+        # The controller looks for templates in the namespaces that have a Job's pod with a run.
+        owner = {"apiVersion": "batch/v1", **await pods.job(stage, "other", 1)}
+        await pods.new(stage, "other", metadata={"ownerReferences": [owner], "annotations": run})
+        async with controller_of(versions[0], stage, tmp_path, monkeypatch):
+            await eventually(lambda: recorded(stage) == {"migrate"}, "the outcome is stored")
+        await workloads.remove_job(stage, "migrate")
+        uid = stage.api.get_object(JOBS, "etl", "load")["metadata"]["uid"]
+        owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "load", "uid": uid, "controller": True}
+        async with controller_of(versions[1], stage, tmp_path, monkeypatch):
+            await add_gated(stage, "first", ownerReferences=[owner], annotations=annotations)
+            await starts(stage, "first")
