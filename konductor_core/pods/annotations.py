@@ -283,7 +283,8 @@ class Annotation(StrEnum):
             "`start-timeout` counts only time without progress. A slow image pull, a running init container and a "
             "running hook all count as progress. With `early-release: ready`, an app container that "
             "[crashes before the pod is ready](tasks/start-replicas-in-turn.md#when-a-pod-does-not-become-ready) also "
-            "starts the timeout.\n\n"
+            "starts the timeout, but the pod is not deleted while an unready app container or an ordinary init "
+            "container runs.\n\n"
             "With `wait-mode: schedule`, a pod that gets no volumes or network within `start-timeout` returns its "
             "permits, and queues again when it starts. On a node that is not ready, the pod returns its permits at "
             'once. A pod with `sidecar: "false"` cannot return permits, and is deleted if others need them.'

@@ -140,6 +140,8 @@ def judge_start(
 
 
 def _makes_progress(start: FailedStart) -> bool:
+    if start.pod.containers.works_towards_readiness:  # a migration that is cut off can leave half a schema
+        return True
     if start.container:
         return not start.pod.containers.stuck  # the kubelet is making another attempt
     return bool(start.pod.node) and (start.pod.containers.has_sandbox or start.has_pulled)

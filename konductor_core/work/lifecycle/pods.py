@@ -21,7 +21,7 @@ from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRol
 from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.work.arrivals.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
 from konductor_core.work.conditions.revisions import RevisionRef, revision_of
-from konductor_core.work.lifecycle.crashes import crash_before_readiness
+from konductor_core.work.lifecycle.crashes import crash_before_readiness, works_towards_readiness
 from konductor_core.work.lifecycle.progress import LeaseUse, lease_use, with_progress
 
 if TYPE_CHECKING:
@@ -58,6 +58,8 @@ class Containers(NamedTuple):
     reason: str = ""
     has_begun: bool = False
     """True once any container of the app has started."""
+    works_towards_readiness: bool = False
+    """True while a pod with `early-release: ready` runs a container that may be migrating, even if one is `stuck`."""
 
     @classmethod
     def of(cls, pod: KubePod, holding_init: str = "") -> Containers:
@@ -100,7 +102,7 @@ def _containers(pod: KubePod, use: LeaseUse) -> Containers:
         return containers
     if containers.has_begun and not containers.stuck and (crash := crash_before_readiness(pod)):
         containers = containers._replace(stuck=CRASHING, reason=crash)
-    return containers._replace(has_started=False)
+    return containers._replace(has_started=False, works_towards_readiness=works_towards_readiness(pod))
 
 
 def _has_started(container: Json) -> bool:

@@ -8,7 +8,7 @@ from typing import Final
 
 from konductor_core.controller.datastore.store import Store
 from konductor_core.controller.observability.events import Notices
-from konductor_core.controller.pods.stopping.stopping import stop_pod
+from konductor_core.controller.pods.stopping.stopping import delete_unchanged_pod, stop_pod
 from konductor_core.controller.watches.view import Pod, View
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import InvalidInput
@@ -135,7 +135,9 @@ class StuckPods:
         obstacles = []
         for pod in [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]:
             held = await self._held_by(pod, statuses)
-            obstacles.append((not held, Obstacle(pod.key.name, pod.containers.reason)))
+            # For an obstacle, `explain` would advise deleting the pod in the middle of its work.
+            if not pod.containers.works_towards_readiness:
+                obstacles.append((not held, Obstacle(pod.key.name, pod.containers.reason)))
             await self._limit_start(pod, held)
         return [obstacle for _, obstacle in sorted(obstacles)]
 
@@ -158,7 +160,14 @@ class StuckPods:
         if verdict.action == "delete":
             message = f"{_message(held, verdict)}: {pod.containers.reason}"
             for doomed in [start.pod for start in starts.values() if decisions.goes_with(pod, start.pod)]:
-                await _delete(self._api, self._notices, doomed, message)
+                await self._delete_stuck_pod(doomed, message)
+
+    async def _delete_stuck_pod(self, pod: Pod, message: str) -> None:
+        if not pod.lease_use.awaits_readiness:
+            await _delete(self._api, self._notices, pod, message)
+        # The watch may lag behind the next run of a crashed container. If so, its event brings a new verdict.
+        elif await delete_unchanged_pod(self._api, pod):
+            await _tell(self._notices, pod, message)
 
 
 async def judge_with_events(
@@ -189,8 +198,12 @@ def _message(held: Sequence[PermitStatus], verdict: Verdict) -> str:
 
 
 async def _delete(api: KubernetesClient, notices: Notices, pod: Pod, message: str) -> None:
-    await notices.tell(pod.key, pod.uid, START_TIMED_OUT.reason, message, identity="once")
+    await _tell(notices, pod, message)
     await stop_pod(api, pod, START_TIMED_OUT)
+
+
+async def _tell(notices: Notices, pod: Pod, message: str) -> None:
+    await notices.tell(pod.key, pod.uid, START_TIMED_OUT.reason, message, identity="once")
 
 
 def _now() -> float:

@@ -19,6 +19,11 @@ async def stop_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> None:
     await api.delete(pod.key, pod.uid)
 
 
+async def delete_unchanged_pod(api: KubernetesClient, pod: Pod) -> bool:
+    """Delete a pod with its grace period. Return False if the pod is gone, or has changed since it was read."""
+    return await api.delete(pod.key, pod.uid, version=pod.version)
+
+
 async def expire_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> str:
     """Let the kubelet stop a pod with its grace period, and keep it as failed. Return the API's refusal, if any.
 
@@ -42,7 +47,7 @@ async def delete_gated_pod(api: KubernetesClient, pod: Pod) -> str:
     Raises `Conflict` if the pod has changed.
     """
     try:
-        is_deleted = await api.delete(pod.key, pod.uid, version=pod.version)
+        is_deleted = await delete_unchanged_pod(api, pod)
     except ApiUnavailable:
         raise
     except ApiError as error:

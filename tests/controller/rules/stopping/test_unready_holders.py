@@ -20,6 +20,7 @@ pytestmark = pytest.mark.skipping_loop
 CRASH = {"terminated": {"exitCode": 3, "reason": "Error", "startedAt": "2027-01-15T08:00:00Z"}}
 STATES = {
     "pulling": {"state": {"waiting": {"reason": "ContainerCreating"}}},
+    "initializing": {"state": {"waiting": {"reason": "PodInitializing"}}},
     "no-image": {"state": {"waiting": {"reason": "ImagePullBackOff"}}},
     "first-run": {"state": RUNS},
     "ready": {"state": RUNS, "ready": True},
@@ -31,13 +32,17 @@ STATES = {
 }
 
 
-def in_states(apps, sidecar="", policy="Always"):
+def in_states(apps, sidecar="", init="", policy="Always"):
     statuses = [{"name": f"app-{number}", **STATES[state]} for number, state in enumerate(apps.split())]
-    patch = {"spec": {"restartPolicy": policy}, "status": {"containerStatuses": statuses}}
+    spec = {"restartPolicy": policy, "initContainers": []}
+    status = {"containerStatuses": statuses, "initContainerStatuses": []}
     if sidecar:
-        patch["spec"]["initContainers"] = [{"name": "proxy", "restartPolicy": "Always"}]
-        patch["status"]["initContainerStatuses"] = [{"name": "proxy", **STATES[sidecar]}]
-    return patch
+        spec["initContainers"].append({"name": "proxy", "restartPolicy": "Always"})
+        status["initContainerStatuses"].append({"name": "proxy", **STATES[sidecar]})
+    if init:
+        spec["initContainers"].append({"name": "migrate"})
+        status["initContainerStatuses"].append({"name": "migrate", **STATES[init]})
+    return {"spec": spec, "status": status}
 
 
 @pytest.mark.parametrize(
@@ -46,18 +51,28 @@ def in_states(apps, sidecar="", policy="Always"):
         (in_states("first-run"), False),
         (in_states("crashed"), True),
         (in_states("backing-off"), True),
-        (in_states("second-run"), True),
+        (in_states("second-run"), False),
         (in_states("completed"), True),
         (in_states("completed ready", policy="OnFailure"), False),
         (in_states("ready backing-off"), True),
         (in_states("backing-off first-run"), False),
         (in_states("recovered pulling"), False),
-        (in_states("first-run no-image"), True),
+        (in_states("backing-off second-run"), False),
+        (in_states("first-run no-image"), False),
+        (in_states("ready no-image"), True),
+        (in_states("second-run", sidecar="backing-off"), False),
+        (in_states("backing-off", sidecar="first-run"), True),
+        (in_states("ready", sidecar="second-run"), True),
+        (in_states("initializing", init="second-run"), False),
+        (in_states("initializing", init="backing-off"), True),
+        (in_states("initializing", sidecar="backing-off", init="first-run"), False),
+        (in_states("initializing", sidecar="backing-off", init="second-run"), False),
+        (in_states("initializing", sidecar="backing-off", init="completed"), True),
         (in_states("ready", sidecar="backing-off"), True),
         (in_states("first-run", sidecar="recovered"), False),
     ],
 )
-async def test_crashes_count_towards_the_start_timeout_and_a_first_run_is_progress(world, patch, is_deleted):
+async def test_crashes_count_towards_the_start_timeout_and_a_run_is_progress(world, patch, is_deleted):
     await leading(world)
     await add_replicas(world, "a", "b")
     world.change_pod("a", patch)
@@ -65,6 +80,45 @@ async def test_crashes_count_towards_the_start_timeout_and_a_first_run_is_progre
     assert world.deleted() == []
     await world.wait(10)
     assert (world.deleted(), world.holders(M)) == (["uid-a"] * is_deleted, ["a"])
+
+
+@pytest.mark.parametrize(
+    "states",
+    [
+        [in_states(state) for state in ("crashed", "second-run", "backing-off")],
+        [in_states(state) for state in ("first-run", "second-run", "backing-off")],
+        [in_states("initializing", init=state) for state in ("crashed", "second-run", "backing-off")],
+    ],
+    ids=["app", "unseen crash", "init container"],
+)
+async def test_a_run_postpones_the_deletion_and_does_not_reset_the_clock(world, states):
+    await leading(world)
+    await add_replicas(world, "a", "b")
+    for state, seconds in zip(states[:2], (5, 300), strict=True):
+        world.change_pod("a", state)
+        await world.wait(seconds)
+    assert (world.deleted(), events(world).get("StartTimedOut")) == ([], None)
+    world.change_pod("a", states[2])
+    await world.wait(5)
+    assert world.deleted() == ["uid-a"]
+
+
+async def test_a_run_that_the_watch_has_yet_to_show_is_not_cut_off(world):
+    await leading(world)
+    await add_replicas(world, "a", "b")
+    world.change_pod("a", in_states("backing-off"))
+    await world.wait(55)
+    world.change_pod("a", in_states("second-run"), watched=False)
+    await world.wait(30)
+    assert (world.deleted(), events(world).get("StartTimedOut")) == ([], None)
+
+
+async def test_a_run_does_not_protect_a_pod_that_keeps_its_lock_beyond_its_readiness(world):
+    await leading(world)
+    await add_replicas(world, "a", "b", early_release="false", sidecar="false")
+    world.change_pod("a", in_states("first-run no-image"))
+    await world.wait(65)
+    assert world.deleted() == ["uid-a"]
 
 
 async def test_containers_that_crash_in_turn_share_one_timeout(world):
@@ -123,6 +177,7 @@ async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kin
         ("etl", "first-run", ["and is not ready yet", "it releases when its pod is ready", "give mutex/m a maxHold"]),
         ("etl", "first-run", ["maxHold stops every holder that takes longer"]),
         ("warehouse", "first-run", ["and is not ready yet", "describe pod a"]),
+        ("etl", "second-run", ["and is not ready yet", "it releases when its pod is ready"]),
         ("etl", "backing-off", ["a cannot start: container app-0 exited with code 3", "logs pod/a"]),
     ],
 )
