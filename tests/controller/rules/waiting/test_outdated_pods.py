@@ -70,7 +70,7 @@ async def failed_release(world, state="Failed", wait_for="job/migrate"):
     await Replica(world).lead()
     create(world, WEB, OF_RELEASE_2)
     if state:
-        await job(world, state)
+        await job(world, state, labels={"stage": "migrate"})
     assert not await starts(world, "web-1", revision(world, "StatefulSet", 2), wait_for=wait_for)
     assert world.deleted() == []
 
@@ -80,11 +80,13 @@ async def failed_release(world, state="Failed", wait_for="job/migrate"):
     [
         ("Failed", "job/migrate", True),
         (None, "job/migrate", True),
-        ("Running", "job/migrate", False),
+        ("Running", "job/migrate", True),
+        ("Running", "job[stage=migrate]", True),
+        ("Complete", "job/migrate, svc/db", False),
         (None, "svc/db", False),
     ],
 )
-async def test_the_next_release_deletes_the_pod_that_waits_in_vain(world, state, wait_for, is_deleted):
+async def test_the_next_release_deletes_the_pod_that_waits_for_a_job(world, state, wait_for, is_deleted):
     await failed_release(world, state, wait_for)
     create(world, WEB, OF_RELEASE_3)
     await world.wait(SOON)
@@ -108,3 +110,21 @@ async def test_a_pod_that_must_stay_says_that_it_is_to_be_deleted(world, why):
     await world.wait(SOON)
     message = world.events()[-1]["message"]
     assert (why in message, "kubectl -n etl delete pod web-1" in message, world.deleted()) == (True, True, [])
+
+
+@pytest.mark.parametrize("change", [strategy(type="OnDelete"), strategy(rollingUpdate={"partition": 2})])
+async def test_a_pod_that_must_stay_gets_no_warning_while_its_job_runs(world, change):
+    await failed_release(world, "Running")
+    create(world, WEB, merged(OF_RELEASE_3, change))
+    await world.wait(60)
+    assert (world.deleted(), {event["reason"] for event in world.events()}) == ([], {"Waiting"})
+    await job(world, "Failed")
+    assert "the pod is outdated" in world.events()[-1]["message"]
+
+
+async def test_a_refused_deletion_is_a_warning_also_while_the_job_runs(world):
+    await failed_release(world, "Running")
+    world.api.refusals["delete Pod"] = Forbidden("cannot delete pods: a policy", 403)
+    create(world, WEB, OF_RELEASE_3)
+    await world.wait(SOON)
+    assert "kubectl -n etl delete pod web-1" in world.events()[-1]["message"]

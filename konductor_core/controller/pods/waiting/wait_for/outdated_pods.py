@@ -1,4 +1,4 @@
-"""Deletes the outdated pod of a StatefulSet that waits for a failed or missing Job, so that the fix can roll out."""
+"""Deletes the outdated pod of a StatefulSet that waits for a Job, so that a fix or a rollback can roll out."""
 
 from dataclasses import replace
 from typing import Final
@@ -26,26 +26,39 @@ class OutdatedPods:
 
     async def check(self, pod: Pod, unmet: list[Unmet]) -> list[Unmet]:
         """Return `unmet`, with the remedy of an outdated pod that stays. Raises `ApiError`."""
-        futile = [each for each in unmet if each.check.type == "Job" and each.outlook != "pending"]
-        if not futile or pod.revision is None or pod.revision.stateful_set is None:
+        # A running Job counts too: the migration of a withdrawn release may hang for ever.
+        job_waits = [condition for condition in unmet if condition.check.type == "Job"]
+        if not job_waits or pod.revision is None or pod.revision.stateful_set is None:
             return unmet
         # The pod is taken first. If it changes after that, the deletion fails.
         present, body = self._view.pod(pod.key), await self._api.get(pod.revision.stateful_set)
         outdated = judge_outdated(pod.key.name, pod.revision, body) if body else None
         if outdated is None or present is None or present.uid != pod.uid or SCHEDULING_GATE not in present.gates:
             return unmet
-        remedy = outdated.remedy
-        if not remedy:
-            message = (
-                f"waits in vain for {futile[0].check.ref.relative_to(pod.key.namespace)}, and "
-                f"{pod.revision.stateful_set.id} has the newer revision {outdated.newer}, so the pod is being deleted"
-            )
-            await self._notices.tell(pod.key, pod.uid, _REASON, message, identity="once", is_normal=True)
-            if not (refusal := await delete_gated_pod(self._api, present)):
-                return unmet
-            remedy = f"kubectl -n {pod.key.namespace} delete pod {pod.key.name}, as Konductor {refusal}"
-        return [_with_remedy(each, f"the pod is outdated; {remedy}") if each in futile else each for each in unmet]
+        if outdated.remedy:
+            # Its user keeps the pod at its revision on purpose, so a Job that may yet succeed needs no warning.
+            futile_waits = [condition for condition in job_waits if condition.outlook != "pending"]
+            return _with_remedy(unmet, futile_waits, outdated.remedy)
+        message = (
+            f"waits for {job_waits[0].check.ref.relative_to(pod.key.namespace)}, and "
+            f"{pod.revision.stateful_set.id} has moved on to the revision {outdated.newer}, so the pod is being deleted"
+        )
+        await self._notices.tell(pod.key, pod.uid, _REASON, message, identity="once", is_normal=True)
+        if refusal := await delete_gated_pod(self._api, present):
+            command = f"kubectl -n {pod.key.namespace} delete pod {pod.key.name}"
+            return _with_remedy(unmet, job_waits, f"{command}, as Konductor {refusal}")
+        return unmet
 
 
-def _with_remedy(unmet: Unmet, remedy: str) -> Unmet:
-    return unmet._replace(check=replace(unmet.check, message=f"{unmet.check.message}; {remedy}", remedy=remedy))
+def _with_remedy(unmet: list[Unmet], blocked: list[Unmet], remedy: str) -> list[Unmet]:
+    """Return `unmet`, in which the `blocked` conditions say that the pod is outdated, and what to do."""
+    remedy = f"the pod is outdated; {remedy}"
+    conditions = []
+    for condition in unmet:
+        check = condition.check
+        if condition in blocked:
+            # The Job's own remedy is of no use to an outdated pod.
+            state = check.message.removesuffix(f": {check.remedy}")
+            check = replace(check, message=f"{state}; {remedy}", remedy=remedy)
+        conditions.append(condition._replace(check=check))
+    return conditions
