@@ -12,7 +12,7 @@ import logging
 import random
 from collections import defaultdict
 from contextlib import aclosing
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from konductor_core.flows.protocol.unreadable import may_be_bug
 from konductor_core.kube_client import GONE, ApiError, Scope
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from konductor_core.controller.watches.view import Table
     from konductor_core.kube_client import KubernetesClient
 
-__all__ = ["NamespaceReflectors", "Reflector"]
+__all__ = ["NamespaceReflectors", "Reflector", "read_or_skip"]
 
 log = logging.getLogger(__name__)
 
@@ -35,6 +35,17 @@ NAMESPACES: Final = 10
 
 That watch stays until half as many are left, because each change between the two ways lists all objects again.
 """
+
+T = TypeVar("T")
+
+
+def read_or_skip(kind: str, body: Mapping[str, Any], make: Callable[[Mapping[str, Any]], T]) -> T | None:
+    """Return the object in an answer of the API, or None if it cannot be read: it must not hide the others."""
+    try:
+        return make(body)
+    except Exception:
+        log.exception("skipping %s %s, which cannot be read", kind, body["metadata"].get("name"))
+        return None
 
 
 class Reflector:
@@ -108,12 +119,7 @@ class Reflector:
                     self._put(found.key, found if change != "DELETED" and self._keep(found) else None)
 
     def _read(self, body: Mapping[str, Any]) -> Any:  # noqa: ANN401 - of any table
-        """Return the object of an answer, or None if it cannot be read: it must not hide the others."""
-        try:
-            return self._make(body)
-        except Exception:
-            log.exception("skipping %s %s, which cannot be read", self._scope.kind, body["metadata"].get("name"))
-            return None
+        return read_or_skip(self._scope.kind, body, self._make)
 
     def _put(self, key: Any, value: Any) -> None:  # noqa: ANN401 - of any table
         """Store an object, or remove it if it is None and no other reflector has stored it since."""

@@ -5,6 +5,7 @@ from collections import Counter
 import pytest
 
 from konductor_core.controller.pods.waiting.wait_for.needless_records import KEPT_RUNS
+from konductor_core.controller.watches import reflector
 from konductor_core.kube_client import Forbidden
 from konductor_core.pods.annotations import CONTROLLER, STOPPED, SUPERSEDED
 from konductor_core.values.identity import ObjectRef
@@ -205,3 +206,21 @@ async def test_an_outcome_waits_for_the_watch_to_show_its_new_namespace(world):
     world.add_namespace("etl")
     await world.wait(LONG)
     assert outcomes(world) == [("a", "Complete")]
+
+
+UNREADABLE = {"job": "x", "uid": "x", "state": "Complete", "work": "x", "version": 1, "createdAt": "2027-01-01T00:00z"}
+
+
+@pytest.mark.parametrize("namespace", ["etl", "other"])
+@pytest.mark.parametrize("content", ["proof", "outcome"])
+async def test_an_unreadable_record_stops_neither_a_pod_nor_the_clean_up(world, monkeypatch, namespace, content):
+    monkeypatch.setattr(reflector.log, "disabled", True)  # any logged exception would fail the test
+    await Replica(world).lead()
+    labels = {"konductor.io/record": content, "konductor.io/outcome-of": "migrate"}
+    odd = {"metadata": {"labels": labels}, "spec": {"passed": [], "outcome": UNREADABLE}}
+    create(world, ObjectRef("WaitRecord", namespace, "odd"), odd)
+    release(world, "Job", name="web-1")
+    await hook(world)
+    assert await starts(world, "p", revision(world, "Job", 1), run="v2")
+    await world.wait(LONG)
+    assert outcomes(world) == [("x", "Complete")]

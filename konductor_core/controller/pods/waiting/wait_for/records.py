@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 
 from konductor_core.controller.observability.events import Notices
 from konductor_core.controller.watches.listeners import notify
-from konductor_core.controller.watches.reflector import Reflector
+from konductor_core.controller.watches.reflector import Reflector, read_or_skip
 from konductor_core.controller.watches.view import Namespace, Table
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing, Scope, api_version
 from konductor_core.models import Condition
@@ -135,7 +135,9 @@ class WaitRecords:
             listed = KubeObject(body)
             known = earlier.get(listed.ref(KIND))
             if known is None or known.version != listed.version:
-                self.table.put_reply(listed.ref(KIND), WaitRecord.of(body), earlier=known)
+                # Any namespace's users can store an unreadable record, which must not fail a list of all namespaces.
+                record = read_or_skip(KIND, body, WaitRecord.of)
+                self.table.put_reply(listed.ref(KIND), record, earlier=known)
 
         await self._api.snapshot(scope, add)
 
