@@ -48,7 +48,7 @@ class Fact:
     detail: str = ""
     is_superseded: bool = False
     remedy: str = ""
-    """What to do if the object's kind cannot be read."""
+    """What to do if the object's kind cannot be read, or if an awaited Job was deleted without a success."""
     conditions: Mapping[str, Fact] | None = None
     """Of a further kind: the state of each status condition, by its type in lower case."""
     is_deleting: bool = False

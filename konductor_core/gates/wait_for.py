@@ -44,13 +44,15 @@ PASSED: Final = Fact("passed")
 """Stands for Jobs that a pod no longer needs. It meets the condition."""
 _LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
 """Stands for a Job without a success that was deleted just now. Else a pod would start before the Job's correction."""
+_CORRECT_JOB: Final = "apply a corrected Job, or roll out a release that waits for another Job"
+_REPEAT_JOB: Final = "apply the deleted Job again, and keep it for a ttlSecondsAfterFinished of at least 600"
 
 
 class Standing(NamedTuple):
     """What decides which Jobs count for a pod.
 
     The pod `has_passed` earlier Jobs if a WaitRecord lists the condition for it. `proven` has the uids of the deleted
-    Jobs whose outcomes count for the pod, and `own_work` is the `work` of the pod's own Job.
+    Jobs whose outcomes count for the pod, finished or not, and `own_work` is the `work` of the pod's own Job.
     """
 
     run: str = ""
@@ -151,6 +153,8 @@ def deciding_fact(condition: Condition, jobs: Sequence[KnownJob], pod: Standing)
     # For a pod that has passed earlier Jobs, it does not matter how many of them are left.
     if pod.has_passed and all(job.is_deleting or is_wanted_end(condition, job) for job in counted.values()):
         return PASSED
+    if not pod.has_passed:
+        counted |= _explain_missing_jobs(condition, works.values(), valid, counted=len(counted))
     return selection_fact(counted, pod.run)
 
 
@@ -163,7 +167,8 @@ def _named_job(condition: Condition, jobs: Sequence[KnownJob], valid: Container[
             return job.fact
     # 2. Its outcome counts for the pod, and meets the condition.
     for job in attempts:
-        if job.uid in valid and not _unmet_object(condition, reference_of(condition, ""), job.fact, "", pod.run):
+        has_outcome = job.uid in valid and job.fact.spent
+        if has_outcome and not _unmet_object(condition, reference_of(condition, ""), job.fact, "", pod.run):
             return job.fact
     # 3. The pod has passed an earlier Job, but an unsuccessful one was deleted just now.
     if pod.has_passed and attempts and _lingers(attempts[0]):
@@ -175,8 +180,8 @@ def _named_job(condition: Condition, jobs: Sequence[KnownJob], valid: Container[
     for job in jobs:
         if job.is_terminating or not job.is_deleted:
             return replace(job.fact, is_deleting=job.is_terminating)
-    # So does a superseded outcome. A missing Job would raise an alert.
-    return next((job.fact for job in attempts if job.uid in valid and job.fact.is_superseded), None)
+    # So does an outcome that does not meet the condition. Without it, the Job would be reported as misspelt.
+    return next((_explain_deleted_job(condition, job) for job in attempts if job.uid in valid), None)
 
 
 def _selected_job(condition: Condition, attempts: Sequence[KnownJob], valid: Container[str]) -> tuple[str, Fact] | None:
@@ -201,6 +206,39 @@ def _selected_job(condition: Condition, attempts: Sequence[KnownJob], valid: Con
         return existing[0].name, existing[0].fact
     # 6. The work neither counts nor blocks.
     return None
+
+
+def _explain_missing_jobs(
+    condition: Condition, works: Iterable[Sequence[KnownJob]], valid: Container[str], *, counted: int
+) -> dict[str, Fact]:
+    """Return the names and facts of the deleted Jobs that explain why a selector has `counted` too few Jobs.
+
+    The result has at most as many Jobs as are missing, so it holds back no pod that could start.
+    """
+    missing = (condition.value or 1) - counted
+    facts: dict[str, Fact] = {}
+    for attempts in works:
+        if len(facts) >= missing:
+            break
+        latest = attempts[0]
+        if latest.uid in valid and _selected_job(condition, attempts, valid) is None:
+            facts[latest.name] = _explain_deleted_job(condition, latest)
+    return facts
+
+
+def _explain_deleted_job(condition: Condition, job: KnownJob) -> Fact:
+    """Return the fact of a deleted Job whose outcome does not meet the condition. The fact does not meet it either."""
+    if not job.fact.spent:
+        if _lingers(job):
+            return _LINGERING
+        never = frozenset({condition.wanted})
+        return Fact("Deleted", never=never, detail="before a controller saw its end", remedy=_REPEAT_JOB)
+    # A superseded Job needs no repair, and an unverified Job may turn out to be superseded.
+    if job.fact.is_superseded or job.fact.is_unverified:
+        return job.fact
+    # Neither does a Job that has not failed, if the pod would only have handled its failure.
+    remedy = "" if condition.wanted == "Failed" else _CORRECT_JOB
+    return replace(job.fact, detail="and deleted since", remedy=remedy)
 
 
 def _lingers(deleted: KnownJob) -> bool:
@@ -281,8 +319,14 @@ def _unmet_selector(
     done = f"{len(jobs) - len(failed) - len(unfinished)}/{needed} Jobs {condition.wanted.lower()}"
     is_superseded = bool(failed) and all(jobs[name].is_superseded for name in failed)
     check = replace(check, message=", ".join([*states, done]) if is_home else word, is_superseded=is_superseded)
+    if failed and (remedy := jobs[failed[0]].remedy):
+        check = replace(check, message=f"{check.message}: {remedy}", remedy=remedy)
     return Unmet(check, "failed" if failed else "pending", word, tuple(lacking[:NAMED]) if is_home else ())
 
 
 def _word_of(job: Fact) -> str:
-    return "Terminating" if job.is_deleting else job.word
+    if job.is_deleting:
+        return "Terminating"
+    if job.remedy:  # the detail says that the Job was deleted
+        return f"{job.word}, {job.detail}"
+    return job.word

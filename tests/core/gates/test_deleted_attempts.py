@@ -1,5 +1,7 @@
 """Whether a pod waits for a Job whose latest attempt was deleted, or is being deleted."""
 
+from dataclasses import replace
+
 import pytest
 
 from konductor_core.gates.evaluate import reference_of
@@ -48,3 +50,40 @@ def test_a_selected_job_without_a_proven_success_blocks_until_it_is_gone(fact, i
 def test_a_pod_that_has_passed_waits_while_a_corrected_job_may_follow(condition, fact, is_recent, must_wait):
     jobs = [job("users", COMPLETE), job("orders", fact, is_deleted=True, is_recent=is_recent)]
     assert bool(waits(condition, jobs, Standing(has_passed=True))) == must_wait
+
+
+UNSEEN = "Deleted, before a controller saw its end"
+PROVEN = Standing(proven=frozenset({"uid-orders"}))
+
+
+@pytest.mark.parametrize(
+    "condition, fact, said",
+    [
+        ("job/orders", FAILED, "Failed, and deleted since: apply a corrected Job"),
+        ("job/orders", COMPLETE.stopped(), "Stopped, and deleted since: apply a corrected Job"),
+        ("job/orders=Failed", COMPLETE, "Complete, and deleted since"),
+        ("job/orders:2", COMPLETE, "Complete, and deleted since"),
+        ("job/orders", RUNNING, UNSEEN),
+        ("job/orders=Finished", RUNNING, UNSEEN),
+        ("job/orders=Running", RUNNING, UNSEEN),
+        ("job/orders:1", replace(RUNNING, amount=1), UNSEEN),
+        ("job[stage=load]:2", FAILED, "orders is Failed, and deleted since, 1/2 Jobs complete: apply a corrected Job"),
+        ("job[stage=load]:2", RUNNING, f"orders is {UNSEEN}, 1/2 Jobs complete"),
+        ("job[stage=load]=Finished:2", RUNNING, f"orders is {UNSEEN}, 1/2 Jobs finished"),
+    ],
+)
+def test_an_outcome_that_does_not_meet_the_condition_explains_the_wait(condition, fact, said):
+    jobs = [job("users", COMPLETE), job("orders", fact, is_deleted=True)]
+    (message,) = waits(condition, jobs, PROVEN)
+    assert message.startswith(said)
+
+
+@pytest.mark.parametrize("fact", [FAILED, RUNNING])
+def test_an_outcome_does_not_block_a_selector_that_has_enough_jobs(fact):
+    assert waits("job[stage=load]", [job("users", COMPLETE), job("orders", fact, is_deleted=True)], PROVEN) == []
+
+
+@pytest.mark.parametrize("fact", [FAILED, RUNNING])
+def test_an_outcome_that_does_not_count_for_the_pod_explains_nothing(fact):
+    jobs = [job("orders", fact, is_deleted=True)]
+    assert waits("job[stage=load]", jobs, Standing()) == ["matches no Job"]

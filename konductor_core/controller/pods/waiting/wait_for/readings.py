@@ -121,7 +121,7 @@ class Readings:
         found, version = await self._api.snapshot(_scope(target), note)
         listed = dict(found)
         reading = await self._read(target, run, listed)
-        if reading.outcomes:
+        if any(outcome.job.fact.spent for outcome in reading.outcomes):
             # The watches may lag behind a newer attempt that has come and gone, and that another replica has stored.
             is_one_name = not is_selector(target.name) and not any(outcome.job.cron_job for outcome in reading.outcomes)
             await self._records.refresh_outcomes(target.namespace, target.name if is_one_name else "")
@@ -165,7 +165,6 @@ class Readings:
                 reading.jobs[job.uid] = job._replace(
                     is_deleted=True, is_terminating=is_terminating, is_recent=entry.is_recent
                 )
-            if is_deleted and job.fact.spent:
                 reading.outcomes.append(Outcome(job, entry.stored.witnesses if entry.stored else frozenset()))
         return reading
 
