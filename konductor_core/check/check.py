@@ -5,7 +5,19 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from konductor_core.check import conditions, conflicts, holds, latches, lifetimes, locks, order, runs, sharing, wait_for
+from konductor_core.check import (
+    conditions,
+    conflicts,
+    holds,
+    latches,
+    lifetimes,
+    locks,
+    order,
+    runs,
+    sharing,
+    start_in_turn,
+    wait_for,
+)
 from konductor_core.check.doubts import once_per_cause
 from konductor_core.check.findings import TRIALS, Search
 from konductor_core.check.parts import Part
@@ -43,6 +55,7 @@ _CAUSES: Final = (
     locks.held_while_waiting,
     holds.held_across_waits,
     locks.held_in_other_orders,
+    start_in_turn.locks_of_awaited_apps,
     locks.cut_short,
 )
 """The searches, simple causes first: their objects are left out of the later ones."""

@@ -1,0 +1,117 @@
+"""Finds pods that start in turn, and can keep a lock from an app that they need. Does no I/O.
+
+`web` has `early-release: ready` and `wait-for: service/api`, and both apps take one mutex. When both restart, the new
+pod of `web` passes `wait-for` because the old `api` still serves, and takes the mutex. The new `api` queues behind it.
+If `web` becomes ready only while `api` serves, both stay down.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.check.findings import finding
+from konductor_core.check.reach import capacity, share
+from konductor_core.pods.annotations import Annotation
+from konductor_core.values.identity import Kind
+from konductor_core.values.names import COUNT_MAX
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from konductor_core.check.findings import Finding, Search
+    from konductor_core.check.pipeline import Pipeline
+    from konductor_core.check.workloads import Workload
+    from konductor_core.values.identity import ObjectRef
+
+__all__ = ["locks_of_awaited_apps"]
+
+
+class _Rival(NamedTuple):
+    """A workload that starts in turn under the lock of an app that it waits for."""
+
+    workload: Workload
+    awaited: ObjectRef
+    """The Service or workload in its `wait-for` that leads to the app."""
+    permits: int
+    """The permits that each of its pods takes."""
+
+
+def locks_of_awaited_apps(search: Search) -> Iterator[Finding]:
+    """Warn of pods that can take all permits that an awaited app needs. In a whole release, that is a finding."""
+    pipeline = search.pipeline
+    for (app_number, lock), rivals in _rivals_by_app_and_lock(search).items():
+        app = pipeline.workloads[app_number]
+        if not _can_lock_out(pipeline, rivals, app, lock):
+            continue
+        for waiter, awaited, _ in rivals:
+            text = (
+                f"{waiter.ref.id} holds {waiter.name_of(lock)} until it is ready, and waits for "
+                f"{waiter.name_of(awaited)}, but the pods of {waiter.name_of(app.ref)} need that lock to start, so "
+                "after a restart of both, each may wait for the other: give each app a lock of its own"
+            )
+            if pipeline.is_whole:
+                yield finding(waiter.part, (Annotation.WAIT_FOR,), text, certain=False)
+            else:
+                pipeline.warn(waiter.part, Annotation.WAIT_FOR, [text])
+
+
+def _rivals_by_app_and_lock(search: Search) -> dict[tuple[int, ObjectRef], list[_Rival]]:
+    """Return the rivals of each app, by the number of the app's workload and by the lock."""
+    workloads = search.pipeline.workloads
+    rivals = defaultdict(list)
+    for number, waiter in enumerate(workloads):
+        if not waiter.wanted.releases_when_ready or not waiter.at_once:
+            continue
+        for app_number, awaited in _awaited_apps(search, waiter).items():
+            if app_number == number:  # `latches.cycles` reports that
+                continue
+            app_permits = _permits_to_start(workloads[app_number])
+            for acquire in waiter.wanted.acquires:
+                lock = acquire.ref(waiter.ref.namespace)
+                if lock in app_permits and lock not in search.explained:
+                    rivals[app_number, lock].append(_Rival(waiter, awaited, acquire.permits))
+    return rivals
+
+
+def _awaited_apps(search: Search, waiter: Workload) -> dict[int, ObjectRef]:
+    """Return the number of each app that a workload waits for, directly or not, with the name in its `wait-for`.
+
+    An awaited Job is left out, because it has ended and needs no lock again.
+    """
+    workloads, numbers = search.pipeline.workloads, search.unhindered.numbers
+    apps: dict[int, ObjectRef] = {}
+    for awaited, _ in waiter.conditions:
+        pending = [awaited]
+        while pending:
+            for number in numbers.get(pending.pop(), ()):
+                if number not in apps and workloads[number].endless:
+                    apps[number] = awaited
+                    pending += [ref for ref, _ in workloads[number].conditions]
+    return apps
+
+
+def _permits_to_start(app: Workload) -> dict[ObjectRef, int]:
+    """Return the permits of each lock that a pod takes before it is ready."""
+    acquires = [step for step in app.steps[: app.ready] if step.verb == "acquire"]
+    return {lock: permits for step in acquires for lock, permits in step.objects.items()}
+
+
+def _can_lock_out(pipeline: Pipeline, rivals: Sequence[_Rival], app: Workload, lock: ObjectRef) -> bool:
+    """Return whether the rivals' pods can leave too few permits for one pod of the app.
+
+    A pod that only queues counts like a holder, because the app's pod does not overtake it.
+    """
+    needed = _permits_to_start(app)[lock]
+    if capacity(pipeline, lock) == COUNT_MAX:
+        # Readers never run out of permits. Neither do the users of a window, or of a semaphore of unknown size.
+        has_writer = COUNT_MAX in {needed, *(rival.permits for rival in rivals)}
+        return lock.kind == Kind.RWMUTEX and has_writer
+    asked_by_namespace: defaultdict[str, int] = defaultdict(int)
+    for rival in rivals:
+        asked_by_namespace[rival.workload.ref.namespace] += rival.workload.at_once * rival.permits
+    namespace_limit = share(pipeline, lock)
+    if asked_by_namespace[app.ref.namespace] + needed > namespace_limit:
+        return True
+    taken = sum(min(asked, namespace_limit) for asked in asked_by_namespace.values())
+    return taken + needed > capacity(pipeline, lock)
