@@ -39,6 +39,7 @@ def of_awaited_jobs(search: Search) -> Iterator[Finding]:
                 _warn_of_deletion(pipeline, waiter, job)
             for tool in tools:
                 pipeline.warn(waiter.part, Annotation.WAIT_FOR, _in_next_release(tool, wait))
+            _warn_of_reinstall(pipeline, wait)
         elif pipeline.is_whole:
             yield missed
         else:
@@ -150,3 +151,27 @@ def _in_next_release(tool: Tool, wait: JobWait) -> Iterator[str]:
 def _is_kept_under_its_name(tool: Tool, wait: JobWait, job: Workload) -> bool:
     is_named_without_variable = wait.ref == job.ref and f"/{job.ref.name}" in wait.waiter.wait_pattern
     return is_named_without_variable and not _deleting_setting(job, tool)
+
+
+def _warn_of_reinstall(pipeline: Pipeline, wait: JobWait) -> None:
+    """Warn of a hook that `helm uninstall` leaves behind, and that a reinstall replaces only after the waiter is there.
+
+    A run does not help, because a reinstall of the same version has the same run.
+    """
+    waiter = wait.waiter
+    waiter_turn = HELM.turn(waiter.part, "install")
+    # A hook that waits for a later hook hangs, and has a warning for that. A CronJob has no pod until its next time.
+    if waiter_turn is None or waiter_turn.hook or waiter.ref.kind == "CronJob":
+        return
+    for job in wait.jobs:
+        job_turn = HELM.turn(job.part, "install")
+        if job_turn is None or job_turn.rank <= waiter_turn.rank:
+            continue
+        # A TTL above 0 does not help, because the reinstall may come before the TTL has passed.
+        if _deleting_setting(job, HELM) in {"", TTL}:
+            text = (
+                f"{waiter.ref.id} waits for {waiter.name_of(job.ref)}, a {job_turn.hook} hook that outlives helm "
+                "uninstall, so a reinstall of this version starts on that old Job: take its hook annotation off, add "
+                "hook-succeeded to its helm.sh/hook-delete-policy, or delete the Job after each uninstall"
+            )
+            pipeline.warn(waiter.part, Annotation.WAIT_FOR, [text])

@@ -29,6 +29,10 @@ DB, SERVICE, MUTEX = server("db"), service("db"), konductor("Mutex", "schema")
 NEEDS_DB, LOCKS = job("migrate", wait_for="service/db"), job("migrate", acquire_mutex="schema")
 MIGRATE, WEB = job("migrate"), server("web", wait_for="job/migrate")
 REPORT = job("report", wait_for="job/migrate")
+WEB_OF_RUN = server("web", wait_for="job/migrate", run="1")
+DELETED_HOOK = marked(
+    job("migrate", run="1"), {HELM: "post-install, post-upgrade", "helm.sh/hook-delete-policy": "hook-succeeded"}
+)
 BARRIER, ARRIVES = konductor("Barrier", "done", expected=1), job("load", arrive_barrier="done")
 
 
@@ -44,7 +48,7 @@ BARRIER, ARRIVES = konductor("Barrier", "done", expected=1), job("load", arrive_
         ([hook(REPORT, "pre-install"), hook(MIGRATE, "post-install", -1)], "because that is a pre-install hook"),
         ([WEB, hook(MIGRATE, "pre-upgrade")], "a hook that Helm does not create during install"),
         ([cron_job("a", wait_for="job/migrate"), hook(MIGRATE, "test")], "does not create during install"),
-        ([WEB, hook(MIGRATE, "post-install, pre-upgrade")], "is a post-install hook, so Helm with --wait"),
+        ([WEB_OF_RUN, DELETED_HOOK], "is a post-install hook, so Helm with --wait"),
         ([WEB, hook(MIGRATE, "pre-install,post-upgrade")], "is a post-upgrade hook"),
         (
             [hook(job("a", wait_barrier="done"), "pre-install"), hook(BARRIER, "pre-install", -1), ARRIVES],
