@@ -19,7 +19,13 @@ from konductor_core.values.names import NAME_MAX, check_name
 from konductor_webhook.admit import review
 from konductor_webhook.injection.containers import Defaults
 from konductor_webhook.injection.limits import limits_of
-from konductor_webhook.validation.templates import TEMPLATES, Template, inspect, superseded_warning
+from konductor_webhook.validation.templates import (
+    TEMPLATES,
+    Template,
+    inspect,
+    missing_value_warning,
+    superseded_warning,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -42,6 +48,8 @@ class Reviews:
     known: set[str]
     refusals: list[Finding] = field(default_factory=list)
     doubts: list[Doubt] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
+    """The warnings that are mistakes in a whole release. Unlike a refusal, they do not end the check."""
 
     def warn(self, part: Part, warnings: Iterable[str], workload: Json | None = None) -> None:
         """Add the webhook's warnings, except what it finds in a `workload` alone. The whole check says that better."""
@@ -68,7 +76,10 @@ def reviews_of(parts: Sequence[Part], pipeline: Pipeline) -> Reviews:
         if refusal := _refused_name(part) or verdict.refusal:
             reviews.refusals.append(finding(place, (part.word_in(refusal),), f"a cluster refuses {part.id}: {refusal}"))
         elif _is_reviewed(part):
-            reviews.warn(place, verdict.warnings, part.body if templates else None)
+            warnings = [warning.removeprefix("konductor: ") for warning in verdict.warnings]
+            if pipeline.is_whole:
+                warnings = _find_misplaced_labels(reviews, place, warnings)
+            reviews.warn(place, warnings, part.body if templates else None)
         else:
             reviews.warn(place, verdict.warnings)
             for template in templates:
@@ -79,6 +90,24 @@ def reviews_of(parts: Sequence[Part], pipeline: Pipeline) -> Reviews:
     if not reviews.refusals:
         _warn_of_retries(reviews, pipeline)
     return reviews
+
+
+def _find_misplaced_labels(reviews: Reviews, part: Part, warnings: list[str]) -> list[str]:
+    """Make a finding of each label that the pods need, and that only their workload has. Return the other warnings.
+
+    A label that the workload lacks too stays a warning, because another webhook may give it to the pods.
+    """
+    remaining = list(warnings)
+    for label in mapping_in(mapping_in(part.body, "metadata"), "labels"):
+        warning = missing_value_warning(f"label {label}")
+        if warning in remaining:
+            remaining.remove(warning)
+            text = (
+                f"{part.id} has the label {label}, but its pod template does not, so every pod is refused: add the "
+                "label to the pod template, or replace the variable"
+            )
+            reviews.findings.append(finding(part, (f"$(label:{label})",), text))
+    return remaining
 
 
 def _defaults(pipeline: Pipeline) -> dict[str, Defaults]:

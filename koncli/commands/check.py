@@ -33,8 +33,9 @@ def check(app: App, paths: tuple[str, ...], files: tuple[str, ...], *, strict: b
     none of them defines, cycles of waits, requests for more permits than there are, locks that are held forever, and
     waits that are longer than a deadline. Give all manifests of a pipeline together.
 
-    With --strict, it also finds an input without manifests, a selector that too few Jobs meet, and a wait for a hook
-    that is deleted before the waiting workload is applied.
+    With --strict, it also finds an input without manifests, a selector that too few Jobs meet, a wait for a hook that
+    is deleted before the waiting workload is applied, a label that pods need and only their workload has, and pods that
+    start in turn under the lock of an app that they wait for.
 
     With -o json, `answer` is never, fine, or unknown: the commands of a shell script may or may not run.
 
@@ -76,4 +77,6 @@ def examine(parts: list[Part], namespace: str | None = None, *, is_whole: bool =
     pipeline.is_whole = is_whole
     reviews = reviews_of(parts, pipeline)
     report = Report(tuple(reviews.refusals)) if reviews.refusals else check(pipeline)
+    if reviews.findings:
+        report = replace(report, findings=tuple(sorted({*report.findings, *reviews.findings})), fine=False)
     return replace(report, warnings=tuple(dict.fromkeys((*once_per_cause(reviews.doubts), *report.warnings))))

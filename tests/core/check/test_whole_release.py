@@ -152,5 +152,68 @@ def test_one_cause_is_one_warning_that_names_its_workloads(annotations, awaited)
 
 
 def test_a_late_hook_is_one_cause_for_apps_and_jobs():
-    (warning,) = report_of([web(), job("seed", wait_for="job/migrate", run="2"), migrate(POST)]).warnings
+    (warning,) = report_of([web(), job("seed", wait_for="job/migrate", run="2"), migrate(POST | DELETED)]).warnings
     assert warning.endswith("(the same for job/seed)")
+
+
+@pytest.mark.parametrize(
+    "documents, is_warned",
+    [
+        ([web(), migrate(POST)], True),
+        ([web("job[app=migrate]"), migrate(POST)], True),
+        ([web(), migrate(POST, {"ttlSecondsAfterFinished": 3600})], True),
+        ([web(), migrate({HELM: "post-install,pre-upgrade"})], True),
+        ([server("web", wait_for="job/migrate"), job("migrate", own={HELM: "post-install"})], True),
+        ([job("seed", wait_for="job/migrate", run="2"), migrate(POST)], True),
+        ([web(), migrate(POST | DELETED)], False),
+        ([web(), migrate(POST, NO_TTL)], False),
+        ([web(), migrate(PRE)], False),
+        ([web(), migrate({HELM: "pre-install,post-install"})], False),
+        ([web(), migrate({ARGO: "PostSync"})], False),
+        ([web(), migrate()], False),
+        ([cron_job("report", wait_for="job/migrate"), migrate(POST)], False),
+        ([job("seed", own=POST, wait_for="job/migrate", run="2"), migrate(POST)], False),
+    ],
+)
+def test_a_kept_post_install_hook_is_warned_of_because_it_outlives_the_uninstall(documents, is_warned):
+    report = report_of(documents, is_whole=True)
+    warnings = [warning for warning in report.warnings if "helm uninstall" in warning]
+    assert (report.findings, ["hook-succeeded" in warning for warning in warnings]) == ((), [True] * is_warned)
+
+
+def labelled(document, **labels):
+    return document | {"metadata": document["metadata"] | {"labels": labels}}
+
+
+BY_VERSION = "job[app=migrate,version=$(label:version)]"
+
+
+@pytest.mark.parametrize(
+    "waiter, is_finding",
+    [
+        (labelled(web(BY_VERSION), version="2"), True),
+        (labelled(web(BY_VERSION) | {"kind": "StatefulSet"}, version="2"), True),
+        (labelled(job("load", run="$(label:version)"), version="2"), True),
+        (labelled(cron_job("load", run="$(label:version)"), version="2"), True),
+        (web(BY_VERSION), False),
+        (labelled(web(BY_VERSION), other="2"), False),
+        (labelled(web("job/migrate-$(annotation:version)"), version="2"), False),
+    ],
+)
+def test_a_label_that_only_the_workload_has_is_a_finding_in_a_whole_release(waiter, is_finding):
+    strict, lenient = report_of([waiter, migrate()], is_whole=True), report_of([waiter, migrate()])
+    assert ["label version" in found.text for found in strict.findings] == [True] * is_finding
+    assert ["pods are refused" in warning for warning in strict.warnings] == [True] * (not is_finding)
+    assert (lenient.findings, ["pods are refused" in warning for warning in lenient.warnings]) == ((), [True])
+
+
+@pytest.mark.parametrize(
+    "document",
+    [
+        labelled(job("load", run="$(label:release)"), release="2"),
+        labelled(job("load", run="$(label:job-name)"), **{"job-name": "load"}),
+        labelled(job("load", run="$(label:version)", inject="false"), version="2"),
+    ],
+)
+def test_a_label_that_the_pods_have_or_do_not_need_is_no_finding(document):
+    assert report_of([document], is_whole=True).findings == ()

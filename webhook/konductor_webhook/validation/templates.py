@@ -84,11 +84,8 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
         message = f"{'.'.join(where.template)}: {variables.restored(error.message)}"
         raise InvalidInput(message, hint=error.hint) from None
     if injection.wanted.inject:
-        found += [
-            f"its pods are refused unless something gives them the {missing}: add that to the pod template, or "
-            "replace the variable"
-            for missing in missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
-        ]
+        missing = missing_values(template.labels, template.annotations, where.kind, _at(document, where.maker))
+        found += [missing_value_warning(value) for value in missing]
     if not where.kind.endswith("Job") and template.spec.get("restartPolicy", "Always") == "Always":
         found += run_doubts(injection.wanted, variables)
     if injection.wanted.asks:
@@ -97,6 +94,14 @@ def inspect(where: Template, document: Json, old: Json, defaults: Defaults) -> t
         found += problems(template.spec, mapping(injection.pod, "spec"), defaults.limits)
         found += check_alone({**document, "kind": where.kind})
     return (*map(variables.restored, injection.warnings), *(f"konductor: {each}" for each in found))
+
+
+def missing_value_warning(value: str) -> str:
+    """Return the warning for a template whose variable needs a `value` that its pods lack, such as `label version`."""
+    return (
+        f"its pods are refused unless something gives them the {value}: add that to the pod template, or "
+        "replace the variable"
+    )
 
 
 def is_known(where: Template, document: Json, old: Json) -> bool:
