@@ -12,7 +12,7 @@ import pytest
 from tests.e2e.cluster import IMAGE, SYSTEM, Namespace, lose_everything
 from tests.e2e.leaders import kill_controller
 from tests.recipes.apps import soon
-from tests.recipes.pages import manifests
+from tests.recipes.pages import block, manifests, replaced
 from tests.recipes.tasks import postgres
 from tests.recipes.tasks.shop import pods
 
@@ -70,6 +70,17 @@ class Database:
         psql = f"{BIN}/psql", "-h", "127.0.0.1", "-U", "postgres", "-Atc", query
         return self._namespace("exec", "db", "--", *psql).split()
 
+    def set_reachable(self, *, is_reachable):
+        """Put Postgres behind its Service, or take it away from there."""
+        self._namespace("label", "pod/db", "app=db" if is_reachable else "app-")
+        probe = "exec", "db", "--", f"{BIN}/pg_isready", "-h", "db"
+        soon(lambda: ("accepting" in self._namespace(*probe, check=False)) == is_reachable, "the Service follows")
+
+    def has_migrated_for(self, seconds):
+        """Return whether one statement of a migration has been running for so long."""
+        is_long = f"query LIKE 'DO %' AND state = 'active' AND now() - query_start > interval '{seconds} s'"
+        return bool(self.sql(f"SELECT pid FROM pg_stat_activity WHERE {is_long}"))
+
     def reached(self, stage, version):
         return set(self.sql(f"SELECT pod FROM starts WHERE stage = '{stage}' AND version = {version}"))
 
@@ -86,8 +97,9 @@ class Web:
         self.namespace, self.database = namespace, Database(namespace)
         self._version = 0
         self._started = set()
+        self.may_have_crashed = set()
 
-    def release(self, version, *, is_annotated=True):
+    def release(self, version, *, is_annotated=True, start_timeout="15s"):
         self._version, self._started = version, set()
         config_map, volume = postgres.migrations()
         spec = pod_spec("web", ENTRYPOINT, {"exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]}})
@@ -98,10 +110,10 @@ class Web:
             {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
             {"name": "VERSION", "value": str(version)},
         ]
-        mutex, deployment = manifests(f"../tasks/{PAGE}", "kind: Deployment")
+        mutex, deployment = manifests(f"../tasks/{PAGE}", "kind: Mutex")
         template = deployment["spec"]["template"]
         template["spec"] = spec
-        template["metadata"]["annotations"]["konductor.io/start-timeout"] = "15s"
+        template["metadata"]["annotations"]["konductor.io/start-timeout"] = start_timeout
         if not is_annotated:
             del template["metadata"]["annotations"]
         assert "Warning" not in self.namespace.apply(config_map, mutex, deployment)
@@ -131,12 +143,20 @@ class Web:
         assert not self.database.overlapped(), self.database.sql("SELECT * FROM starts")
 
     def serving(self):
-        """Return the replicas that are ready, and have never restarted."""
+        """Return the replicas that are ready, and have never restarted unless they `may_have_crashed`."""
         return {
             name
             for name, pod in pods(self.namespace, "app=web").items()
             for status in pod["status"].get("containerStatuses", ())
-            if status["ready"] and not status["restartCount"]
+            if status["ready"] and (name in self.may_have_crashed or not status["restartCount"])
+        }
+
+    def restarted(self):
+        return {
+            name
+            for name, pod in pods(self.namespace, "app=web").items()
+            for status in pod["status"].get("containerStatuses", ())
+            if status["restartCount"]
         }
 
 
@@ -196,6 +216,46 @@ def test_no_two_starts_overlap_through_an_upgrade_a_new_leader_data_loss_a_crash
     web.rolls_out()
     assert events(namespace, "StartTimedOut") <= web.database.reached("began", 4)
     assert not events(namespace, "LeaseLost")
+
+
+@pytest.mark.timeout(600)
+def test_a_replica_that_has_crashed_for_a_late_database_may_migrate_beyond_its_start_timeout(namespace):
+    web = Web(namespace)
+    web.database.sql("DELETE FROM go WHERE n = 1")
+    web.database.set_reachable(is_reachable=False)
+    web.release(1, start_timeout="1m")
+    soon(web.restarted, "the first replica crashes")
+    web.may_have_crashed = web.restarted()
+    web.database.set_reachable(is_reachable=True)
+
+    soon(lambda: web.database.has_migrated_for(70), "its migration outlasts the timeout")
+    assert {web.holder()} == web.may_have_crashed
+    web.database.sql("INSERT INTO go VALUES (1)")
+    web.rolls_out()
+    assert not events(namespace, "StartTimedOut")
+
+
+def test_the_workers_of_each_release_start_after_its_migration(follow, namespace):
+    def release(version):
+        web = (reader.folder / "web.yaml").read_text().replace("replicas: 5", "replicas: 1")
+        web = replaced(web, {"      labels: {app: web}": "      labels: {app: web, release: v1-4-0}"})
+        worker = block(f"../tasks/{PAGE}", "kind: Service").replace("busybox:1.37", IMAGE)
+        (reader.folder / "release.yaml").write_text(f"{web}---\n{worker}".replace("v1-4-0", version))
+        assert reader.types("koncli check --strict release.yaml") == ""
+        assert "Warning" not in reader.types("kubectl apply -f release.yaml")
+
+    with follow(PAGE) as reader:
+        reader.skips("kubectl apply")
+        for version in ("v1-4-0", "v1-5-0"):
+            release(version)
+            reader.starts("web")
+            verdict = f"service/web-{version}: NotReady"
+            soon(lambda verdict=verdict: verdict in reader.types("kubectl get events"), "the new worker is held back")
+            (worker,) = pods(namespace, f"app=worker,release={version}").values()
+            assert worker["spec"]["schedulingGates"]
+            reader.ends("web")
+            for name in ("web", "worker"):
+                namespace("rollout", "status", f"deployment/{name}", "--timeout=120s")
 
 
 def test_the_record_shows_overlaps_without_the_annotations(namespace):
