@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, Protocol, cast
 import fakeredis
 import hypothesis
 import pytest
+from hypothesis.internal import entropy
 from hypothesis.internal.conjecture import engine
 
 from konductor_core.flows.opening import latches
@@ -137,6 +138,10 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Iterator[None]:
     """Hide the collected tests from the garbage collector: each walk over them stops a test for tenths of a second."""
+    # At its first use, Hypothesis makes a random generator, and warns unless gc.get_referrers() finds what holds it.
+    # That function does not see frozen objects, so the first use is here.
+    with entropy.deterministic_PRNG():
+        pass
     gc.disable()
     try:
         return (yield)
