@@ -27,6 +27,7 @@ from kubernetes.aio.utils import retry_after_seconds
 from konductor_core.errors import KonductorError, quoted
 from konductor_core.values.api_kinds import ApiKind
 from konductor_core.values.identity import GROUP, Kind
+from konductor_core.values.older_certificates import accept_older_certificates
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
@@ -230,6 +231,8 @@ class KubernetesClient:
         # A watch keeps its connection. In the limited pool of the calls, enough watches would leave none for a call.
         self._watch_client = ApiClient(configuration)
         self._watch_client.rest_client.maxsize = 0
+        for client in (self._client, self._watch_client):
+            accept_older_certificates(client.rest_client.ssl_context)
         self._agent = agent
         self._granted = granted
         self._backoff = backoff

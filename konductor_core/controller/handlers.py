@@ -18,12 +18,24 @@ from konductor_core.controller.watches.watching import EndlessBackoffs, NoDiffBa
 from konductor_core.kube_client import PAGE
 from konductor_core.pods.annotations import CONTROLLER
 from konductor_core.values.identity import GROUP, VERSION, Kind
+from konductor_core.values.older_certificates import accept_older_certificates
 
 if TYPE_CHECKING:
+    import ssl
+
     from konductor_core.controller.controller import Controller
 
 LOGIN_PAUSE: Final = 1.0
 """Seconds between a refusal of the credentials and the next login."""
+
+
+class _ConnectionInfo(kopf.ConnectionInfo):
+    """kopf's connection settings, with a TLS context that accepts the same CAs as the controller's own client."""
+
+    def as_ssl_context(self) -> ssl.SSLContext:
+        context = super().as_ssl_context()
+        accept_older_certificates(context)
+        return context
 
 
 def operator_arguments(controller: Controller) -> dict[str, Any]:
@@ -81,7 +93,7 @@ async def login(memo: kopf.Memo, **_: object) -> kopf.ConnectionInfo:
     configuration = controller.configuration
     auth = await configuration.auth_settings()
     scheme, _space, token = str(auth["BearerToken"]["value"] if "BearerToken" in auth else "").partition(" ")
-    return kopf.ConnectionInfo(
+    return _ConnectionInfo(
         server=configuration.host,
         ca_path=configuration.ssl_ca_cert,
         ca_data=configuration.ca_cert_data,

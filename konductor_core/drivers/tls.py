@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.errors import InvalidInput, quoted, refuse_unknown
+from konductor_core.values.older_certificates import accept_older_certificates
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -68,6 +69,7 @@ def context(settings: Settings, url: RedisUrl) -> ssl.SSLContext:
         made.verify_mode = ssl.CERT_NONE
     elif option("ssl_check_hostname") is False:
         made.check_hostname = False
+    accept_older_certificates(made)  # before the URL's flags, which may ask for the strict one
     _tune(made, url)
     certificate = settings.redis_cert_file or option("ssl_certfile")
     key = settings.redis_key_file or option("ssl_keyfile")

@@ -8,9 +8,11 @@ ca.issue("server", "localhost", "127.0.0.1")   # a Pair of files
 from __future__ import annotations
 
 import ipaddress
+import ssl
+import sys
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -20,7 +22,12 @@ from cryptography.x509.oid import NameOID
 if TYPE_CHECKING:
     from pathlib import Path
 
-__all__ = ["Authority", "Pair"]
+    import pytest
+
+__all__ = ["FLAWS", "Authority", "Pair", "use_strict_defaults"]
+
+FLAWS: Final = ("no key identifiers", "no key usage", "constraints not critical")
+"""What older authorities get wrong, each of which `ssl.VERIFY_X509_STRICT` refuses."""
 
 BEGINNING: Final = datetime(2020, 1, 1, tzinfo=UTC)
 LIFETIME: Final = timedelta(days=365 * 50)
@@ -36,7 +43,7 @@ SIGNING: Final = x509.KeyUsage(
     encipher_only=False,
     decipher_only=False,
 )
-"""The use of an authority's key. From Python 3.13 on, clients refuse an authority without it."""
+"""The use of an authority's key. From Python 3.13 on, a default context refuses an authority without it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +52,20 @@ class Pair:
 
     certificate: Path
     key: Path
+
+
+def use_strict_defaults(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give an older Python the default TLS context of Python 3.13."""
+    if sys.version_info >= (3, 13):
+        return
+    create = ssl.create_default_context
+
+    def create_strict(*arguments: Any, **options: Any) -> ssl.SSLContext:
+        context = create(*arguments, **options)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", create_strict)
 
 
 def _name(text: str) -> x509.Name:
@@ -59,25 +80,26 @@ def _alternative(host: str) -> x509.GeneralName:
 
 
 class Authority:
-    """One authority, with its files in `directory`; give another one its own directory."""
+    """One authority, with its files in `directory`; give another one its own directory. `flaw` is one of `FLAWS`."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, flaw: str = "") -> None:
+        self._has_identifiers = flaw != "no key identifiers"
         self._directory = directory
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = _name("tests")
         key = self._key.public_key()
-        signed = (
-            self._builder(self._name, key)
-            .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-            .add_extension(SIGNING, critical=True)
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
-            .sign(self._key, hashes.SHA256())
-        )
+        constraints = x509.BasicConstraints(ca=True, path_length=None)
+        builder = self._builder(self._name, key).add_extension(constraints, critical=flaw != "constraints not critical")
+        if flaw != "no key usage":
+            builder = builder.add_extension(SIGNING, critical=True)
+        if self._has_identifiers:
+            builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
+        signed = builder.sign(self._key, hashes.SHA256())
         self.certificate = directory / "ca.crt"
         self.certificate.write_bytes(signed.public_bytes(serialization.Encoding.PEM))
 
     def _builder(self, subject: x509.Name, key: ec.EllipticCurvePublicKey) -> x509.CertificateBuilder:
-        return (
+        builder = (
             x509.CertificateBuilder()
             .subject_name(subject)
             .issuer_name(self._name)
@@ -85,8 +107,11 @@ class Authority:
             .serial_number(x509.random_serial_number())
             .not_valid_before(BEGINNING)
             .not_valid_after(BEGINNING + LIFETIME)
-            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
         )
+        if not self._has_identifiers:
+            return builder
+        identifier = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
+        return builder.add_extension(identifier, critical=False)
 
     def issue(self, name: str, *hosts: str) -> Pair:
         """Return a certificate for these hosts, good for either end of a connection."""

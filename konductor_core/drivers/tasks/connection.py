@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import redis.asyncio
 
+from konductor_core.drivers.copied_tls import relax_for_asyncio
 from konductor_core.drivers.failures import ENDED, IO_ERRORS, TooLongError, is_unsupported, normalized
 from konductor_core.drivers.options import certified_name, packed
 from konductor_core.drivers.tasks.runtime import at_most
@@ -66,6 +67,7 @@ class AsyncConnection(Pooled):
         else:
             self._redis = _TcpConnection(context, options.tls_name, **arguments)
         try:
+            relax_for_asyncio(self._redis)
             async with asyncio.timeout(limit):
                 await self._redis.connect()
         except IO_ERRORS as error:

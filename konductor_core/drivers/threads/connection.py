@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import redis
 from redis._parsers import _RESP3Parser
 
+from konductor_core.drivers.copied_tls import relax_for_threads
 from konductor_core.drivers.failures import ENDED, IO_ERRORS, is_full, is_lost, is_unsupported, no_answer, normalized
 from konductor_core.drivers.options import certified_name, packed
 from konductor_core.drivers.topology.pools import Pooled
@@ -87,6 +88,8 @@ class Connection(Pooled):
             self._redis = (options.kind or redis.UnixDomainSocketConnection)(**arguments)
             if context:
                 self._redis._wrap_socket_with_ssl = partial(context.wrap_socket, server_hostname=target[0])  # noqa: SLF001
+            else:
+                relax_for_threads(self._redis, has_plain_handshake=options.tls is not None)
         else:
             self._redis = _TcpConnection(context, options.tls_name, options.route, **arguments)
         try:
