@@ -55,12 +55,22 @@ def _checks() -> dict[str, Callable[[Probe], Finding]]:
 def doctor(app: App) -> None:
     """Check Redis and the installation in the cluster, and print a remedy for each problem.
 
-    Each check has a verdict: ok, warn (works, but less safe or slower), fail, or unknown (not permitted to this user).
-    The checks write only a key of their own, and remove it. The check install reads the Deployments of the controller
-    and the webhook, unless a URL names Redis. In a namespace that has no connection yet, doctor says what that lacks.
+    Of Redis, doctor checks that it answers quickly (connection), its version (server), that its role fits the URL
+    (topology), its eviction policy and free memory (memory), what survives a restart (persistence), that enough
+    replicas follow it (replicas), that its time runs evenly (clock), and which cluster it belongs to (owner).
 
-    An installation hides install, memory, persistence, replicas and controller from its namespaces, so there the
-    overall verdict is that of the other checks.
+    Of the Redis user, doctor checks the commands and keys that a namespace needs (rights), those that the controller
+    needs (controller), that published messages arrive (channel), and that Konductor's functions run (functions).
+
+    Unless a URL names Redis, doctor also checks that the controller and the webhook are ready (install), and that the
+    namespace has its connection Secret (namespace). If the chart's Redis is down, doctor looks for a claim that is not
+    bound (volume) and for a pod that cannot start (pod). With a URL, install checks only that a controller leads.
+
+    Each check has a verdict: ok, warn (works, but less safe or slower), fail, or unknown (not permitted to this user).
+    The checks write only a key of their own, and remove it.
+
+    An installation hides memory, persistence, replicas and controller from its namespaces, and install from users who
+    may not list its Deployments. One line then names these checks, and the overall verdict is that of the others.
 
     Exit codes: 0 no check fails, 5 Redis cannot be reached or refuses this user, 6 a check fails.
     """
@@ -162,12 +172,26 @@ def _document(name: str, finding: Finding) -> dict[str, str]:
     return document | ({"remedy": finding.remedy} if finding.remedy else {})
 
 
+def _hidden_on_purpose(found: dict[str, Finding]) -> list[str]:
+    """Return the checks that were not possible because the user is an installation's user for a namespace.
+
+    That is how it should be, so their remedies do not apply. A user for the controller does need those permissions.
+    """
+    unknown = [name for name, finding in found.items() if finding.verdict == "unknown" and finding is not NOT_REACHED]
+    is_namespace_user = "owner" in found and "controller" in unknown
+    if not is_namespace_user:
+        return []
+    return [name for name in unknown if name in OF_ADMINISTRATORS or name == "install"]
+
+
 def _text(app: App, found: dict[str, Finding], verdict: Verdict, summary: str) -> str:
     """Return a line for each check with its remedy below, and the overall verdict."""
+    unchecked = _hidden_on_purpose(found)
+    rows = {name: finding for name, finding in found.items() if finding is not NOT_REACHED and name not in unchecked}
+    if unchecked:
+        rows["not checked"] = Finding("unknown", f"{', '.join(unchecked)}: hidden from a namespace, as intended")
     lines = []
-    for name, finding in found.items():
-        if finding is NOT_REACHED:
-            continue
+    for name, finding in rows.items():
         word = app.out.paint(f"{finding.verdict:<7}", COLORS[finding.verdict])
         lines.append(f"{word}  {name:<11}  {finding.message}")
         if finding.remedy:

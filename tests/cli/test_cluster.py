@@ -13,6 +13,7 @@ from unittest.mock import Mock
 import pytest
 
 from koncli.cluster.kubectl import _communicate
+from konductor_core.flows.maintenance import election
 from konductor_core.flows.reading import gated_pods
 from konductor_core.gates.wait_for import Unmet
 from konductor_core.storage import acl
@@ -470,3 +471,25 @@ def test_doctor_checks_the_installation_behind_a_working_redis(
     result = cli("doctor", "-o", "json")
     (install,) = (check for check in result.json["checks"] if check["name"] == "install")
     assert (result.code, install["verdict"], text in install["message"]) == (6 * (verdict == "fail"), verdict, True)
+
+
+def test_doctor_prints_no_remedy_for_a_healthy_installation(cli, kubectl, redis):
+    with redis.client() as admin:
+        admin.mset({"konductor:installation": "blue", "konductor:election": "etl"})
+        rules = (*acl.tenant("etl"), acl.READ_INSTALLATION, *election.read_rights("etl"))
+        admin.execute_command("ACL", "SETUSER", "konductor-etl", "reset", "on", ">secret", *rules)
+    cli.k.semaphore("konductor-controller").define(1)
+    cli.k.semaphore("konductor-controller").acquire(ttl="1h")
+    kubectl.secret("etl", f"redis://konductor-etl:secret@{HOST}:6379/0")
+    bodies = {}
+    for part in ("controller", "webhook"):
+        metadata = {"namespace": "etl", "name": f"konductor-{part}"}
+        bodies[part] = {"metadata": metadata, "spec": {"replicas": 2}, "status": {"readyReplicas": 2}}
+    kubectl.write("deployments", bodies)
+
+    report = cli.ok("doctor").out
+    assert "→" not in report
+    assert [line for line in report.splitlines() if not line.startswith("ok ")] == [
+        "unknown  not checked  memory, persistence, replicas, controller: hidden from a namespace, as intended",
+        "ok: Konductor works in this namespace",
+    ]

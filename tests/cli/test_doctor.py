@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from koncli.commands.doctor import doctor
 from koncli.doctor.clock import _judge
 from koncli.doctor.findings import bad, doubtful, good, hidden, worst
 from koncli.doctor.rights import TRIED
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 
 QUICK = {"KONDUCTOR_RETRIES": "0"}
 LASTING = {"appendonly": "yes"}
+OF_A_NAMESPACE = (*acl.tenant("etl"), acl.READ_INSTALLATION)
+HIDDEN = "memory, persistence, replicas, controller, install"
 
 
 def directory() -> Path:
@@ -159,6 +162,40 @@ def with_user(server: Server, *rules: str) -> str:
         client.function_load(SOURCE)
         client.execute_command("ACL", "SETUSER", "team", "reset", "on", ">team", *rules)
     return f"unix://team:team@{server.socket}"
+
+
+@pytest.mark.parametrize(
+    "is_installed, rules, remedies, unchecked",
+    [
+        (True, OF_A_NAMESPACE, [], HIDDEN),
+        (True, [*OF_A_NAMESPACE, "resetchannels"], ["+publish"], HIDDEN),
+        (True, [*acl.controller(), "-info"], ["+info", "+info", "+info", "controller's user", "without a URL"], ""),
+        (False, OF_A_NAMESPACE, ["+info", "+info", "+info", "external-redis"], ""),
+    ],
+    ids=["healthy", "with a real lack", "the controller's user", "no installation"],
+)
+def test_what_an_installation_hides_from_a_namespace_is_one_line_without_a_remedy(
+    fresh_server, tmp_path, *, is_installed, rules, remedies, unchecked
+):
+    server = fresh_server()
+    url = with_user(server, *rules)
+    if is_installed:
+        with server.client() as admin:
+            admin.set("konductor:installation", "blue")
+    with cli_on(url, tmp_path) as cli:
+        lines = cli.ok("doctor").out.splitlines()
+        entries = {check["name"]: check for check in cli.ok("doctor", "-o", "json").json["checks"]}
+    printed = [line for line in lines if "→" in line]
+    assert all(remedy in line for remedy, line in zip(remedies, printed, strict=True)), printed
+    expected = [f"unknown  not checked  {unchecked}: hidden from a namespace, as intended"] if unchecked else []
+    assert [line for line in lines if line.startswith("unknown  not checked")] == expected
+    assert set(NAMES) <= set(entries)
+    assert "+info" in entries["memory"]["remedy"]
+
+
+def test_the_help_names_every_check() -> None:
+    of_the_installation = ["owner", "install", "namespace", "volume", "pod"]
+    assert [name for name in (*NAMES, *of_the_installation) if f"({name})" not in str(doctor.help)] == []
 
 
 @pytest.mark.parametrize("kind", SERVERS)

@@ -75,6 +75,7 @@ async def test_the_refusal_is_an_event_and_doctor_names_the_owner(fresh_server, 
         with cli_on(await connected(blue), tmp_path) as cli:
             said = await asyncio.to_thread(cli, "doctor", "-n", "etl")
         assert f"belongs to installation {blue.installation}" in said.out
+        assert "→" not in said.out, "a healthy installation needs no remedy"
         assert said.out.splitlines()[-1] == (
             "ok: Redis works for this namespace; the controller and the webhook were not checked"
         )
