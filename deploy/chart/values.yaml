@@ -254,7 +254,7 @@ metrics:
   serviceMonitor:
     # Create a ServiceMonitor.
     enabled: false
-    # Labels that your Prometheus selects.
+    # Labels that your Prometheus selects. For kube-prometheus-stack: `release`, with the name of its Helm release.
     labels: {}
     # Scrape interval.
     interval: 30s
@@ -262,7 +262,7 @@ metrics:
   prometheusRule:
     # Create a PrometheusRule.
     enabled: false
-    # Labels that your Prometheus selects.
+    # Labels that your Prometheus selects. For kube-prometheus-stack: `release`, with the name of its Helm release.
     labels: {}
   # The dashboard, for Grafana.
   dashboard:
