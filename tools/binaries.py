@@ -19,6 +19,7 @@ PACKAGES: Final = {
     "helm": "kubernetes-helm",
     "kubectl": "kubernetes-client",
     "pyright": "pyright nodejs>=20",
+    "python3": "python",  # the newest
     "python3.13": "python=3.13",
 }
 """Program → its packages in conda-forge."""
