@@ -243,6 +243,7 @@ class Coordination:
             image_pull_policy=values.choice(Annotation.IMAGE_PULL_POLICY, None, "Always", "IfNotPresent", "Never"),
             resources=values.amounts(Annotation.RESOURCES),
         )
+        _refuse_other_timeout(values, found)
         _refuse_unused(values, found)
         if releases_when_ready or not sidecar:
             _refuse_containers(values, found)
@@ -322,25 +323,39 @@ _HOLDING: Final = (
 )
 
 
-_COUNTED: Final = {Kind.SEMAPHORE: ACQUIRES[Kind.SEMAPHORE]}
+def _refuse_other_timeout(values: Values, found: Coordination) -> None:
+    """Raise `InvalidInput` for the timeout of waits on a pod that only acquires, and the other way round."""
+    is_waiting = bool(found.conditions or found.waits)
+    if found.acquires and not is_waiting:
+        wrong, right, doing = Annotation.WAIT_TIMEOUT, Annotation.ACQUIRE_TIMEOUT, "waits only for locks or permits"
+    elif is_waiting and not found.acquires:
+        wrong, right, doing = Annotation.ACQUIRE_TIMEOUT, Annotation.WAIT_TIMEOUT, "acquires nothing"
+    else:
+        return
+    if wrong in values:
+        raise InvalidInput(
+            f"annotation {wrong} {quoted(values[wrong])} has no effect on a pod that {doing}: use {right} instead"
+        )
 
 
 def _refuse_unused(values: Values, found: Coordination) -> None:
     """Raise `InvalidInput` for a setting without the annotation that it applies to."""
+    waits, acquires = [*WAITS.values()], [*ACQUIRES.values()]
+    has_semaphore = any(each.kind is Kind.SEMAPHORE for each in found.acquires)
     for settings, used, by in (
-        ((Annotation.WAIT_TIMEOUT,), found.conditions or found.waits, WAITS),
-        ((Annotation.WAIT_MODE,), found.conditions or found.waits or found.acquires, {**WAITS, **ACQUIRES}),
-        (_HOLDING, found.acquires, ACQUIRES),
-        ((Annotation.ACQUIRE_NAMESPACE,), found.acquires or found.api, ACQUIRES),
-        ((Annotation.PERMITS,), any(each.kind is Kind.SEMAPHORE for each in found.acquires), _COUNTED),
-        ((Annotation.ARRIVE_ON,), found.arrives, ARRIVES),
-        ((Annotation.HOLDER,), found.asks, {**ACQUIRES, **WAITS}),
+        ((Annotation.WAIT_TIMEOUT,), found.conditions or found.waits, [Annotation.WAIT_FOR, *waits]),
+        ((Annotation.WAIT_MODE,), found.conditions or found.waits or found.acquires, [*waits, *acquires]),
+        (_HOLDING, found.acquires, acquires),
+        ((Annotation.ACQUIRE_NAMESPACE,), found.acquires or found.api, acquires),
+        ((Annotation.PERMITS,), has_semaphore, [Annotation.ACQUIRE_SEMAPHORE]),
+        ((Annotation.ARRIVE_ON,), found.arrives, [*ARRIVES.values()]),
+        ((Annotation.HOLDER,), found.asks, [*acquires, *waits]),
     ):
         for annotation in settings:
             if not used and annotation in values:
                 raise InvalidInput(
                     f"annotation {annotation} {quoted(values[annotation])} has no effect alone: "
-                    f"add {' or '.join(by.values())}, or leave it out"
+                    f"add {' or '.join(by)}, or leave it out"
                 )
 
 

@@ -191,6 +191,7 @@ _HOLDING = " or konductor.io/".join(each.word for each in ACQUIRES.values())
     "name,value,by",
     [
         ("wait-timeout", "1m", "wait-barrier"),
+        ("wait-timeout", "1m", "wait-for"),
         ("wait-mode", "schedule", "wait-barrier"),
         ("permits", "2", "acquire-semaphore"),
         ("ttl", "1m", _HOLDING),
@@ -260,3 +261,15 @@ def test_an_amount_that_a_kind_never_grants_is_refused(name: str, value: str, te
 def test_permits_are_heeded_by_semaphores_alone() -> None:
     with pytest.raises(InvalidInput, match=re.escape("no effect alone: add konductor.io/acquire-semaphore")):
         Coordination.from_annotations({PREFIX + "acquire-mutex": "m", PREFIX + "permits": "2"})
+
+
+@pytest.mark.parametrize("lock", ["semaphore", "mutex", "rwmutex", "lease"])
+def test_the_timeout_of_waits_on_a_pod_that_only_acquires_leads_to_that_of_locks(lock: str) -> None:
+    with pytest.raises(InvalidInput, match=r"wait-timeout '1m' .*: use konductor\.io/acquire-timeout instead$"):
+        Coordination.from_annotations({f"{PREFIX}acquire-{lock}": "x", f"{PREFIX}wait-timeout": "1m"})
+
+
+@pytest.mark.parametrize("wait", ["for", "barrier", "gate", "waitgroup", "once"])
+def test_the_timeout_of_locks_on_a_pod_that_only_waits_leads_to_that_of_waits(wait: str) -> None:
+    with pytest.raises(InvalidInput, match=r"acquire-timeout '1m' .*: use konductor\.io/wait-timeout instead$"):
+        Coordination.from_annotations({f"{PREFIX}wait-{wait}": "job/x", f"{PREFIX}acquire-timeout": "1m"})
