@@ -37,7 +37,7 @@ from konductor_core.values import shapes
 from konductor_core.values.api_kinds import GROUP_PATTERN, QUALIFIED_PATTERN, VERSION_PATTERN, ApiKind
 from konductor_core.values.durations import UNATTENDED_AFTER
 from konductor_core.values.identity import GROUP, Kind, ObjectRef
-from konductor_core.values.names import check_key, join_key, split_key
+from konductor_core.values.names import check_key, check_name, join_key, split_key
 from konductor_core.values.references import ends_with_time, log_typo
 
 __all__ = [
@@ -170,6 +170,15 @@ def _with_escaped_key(words: str) -> str:
 
 _KEYED: Final = re.compile(rf"((?:[^/=:]+/)??(?:{'|'.join(Kind)})/[^/=:]+/)(.+)", re.IGNORECASE)
 _TEXT: Final = re.compile(r"([^=:]+)(?:=([^=:]*))?(?::([^=:]*))?")
+
+
+def _is_bare_name(word: str) -> bool:
+    """Return whether a word can be the name of a resource. `job` is more likely a kind that lacks its name."""
+    try:
+        check_name(word, "name")
+    except InvalidInput:
+        return False
+    return word not in {kind.lower() for kind in STATES}
 
 
 def _require_group(kind: object, what: str, remedy: str) -> None:
@@ -319,9 +328,14 @@ class Condition(Checked):
         match = _TEXT.fullmatch(_with_escaped_key(words))
         path = match[1].split("/") if match else [""]
         start = 0 if path[0].lower() in {kind.key for kind in Kind} or len(path) == 2 else 1
+        if len(path) == 1 and _is_bare_name(path[0]):
+            raise InvalidInput(
+                f"condition {quoted(words)} has no kind: put the kind before the name, like job/{path[0]} or "
+                f"service/{path[0]}"
+            )
         if not match or not all(path) or len(path) < start + 2:
             raise InvalidInput(
-                f"condition {quoted(words)} is not one: write [NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE], "
+                f"condition {quoted(words)} is not valid: write [NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE], "
                 "like job/migrate, deployment/web=Available or semaphore/slots:2"
             )
         state, value = match[2], match[3]

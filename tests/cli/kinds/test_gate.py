@@ -140,12 +140,13 @@ def test_a_gate_that_would_wait_for_itself_is_refused(cli: Cli) -> None:
 @pytest.mark.parametrize(
     "arguments, says",
     [
-        (("create", "g", "--condition", "migrate"), "write [NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE]"),
+        (("create", "g", "--condition", "migrate"), "put the kind before the name, like job/migrate"),
+        (("create", "g", "--condition", "job/"), "write [NAMESPACE/]TYPE/NAME[/KEY][=STATE][:VALUE]"),
         (("create", "g", "--condition", "jobb/x"), "type 'jobb' is unknown: did you mean Job?"),
         (("create", "g", "--condition", "job/x=Completed"), "did you mean Complete?"),
         (("create", "g", "--condition", "job/x:many"), "write a whole number"),
         (("create", "g", "--condition", "lease/x:2"), "nothing of a Lease is counted"),
-        (("create", "g", "--condition", ""), "condition '' is not one"),
+        (("create", "g", "--condition", ""), "condition '' is not valid"),
         (("create", "g", "--timeout", "soon"), "'soon' is not a duration"),
         (("create", "Not A Name"), "is not valid"),
         (("wait", "g", "--timeout", "-1s"), "negative"),
