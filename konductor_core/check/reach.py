@@ -260,8 +260,14 @@ class Reach:
         return sum(own.values()) + len(named)
 
     def _can_fail(self, at: int) -> bool:
+        """Return whether a deadline, or the timeout of the step at which a workload stands, can end its pods."""
         workload = self.pipeline.workloads[at]
-        return workload.deadline_ms is not None or workload.steps[self.done[at]].timeout_ms is not None
+        if not workload.pods:  # as with `completions: 0`
+            return False
+        if workload.deadline_ms is not None:
+            return True
+        steps_left = workload.steps[self.done[at] :]
+        return bool(steps_left) and steps_left[0].timeout_ms is not None
 
     # ----------------------------------------------------------------------------------------------------- latches
 
