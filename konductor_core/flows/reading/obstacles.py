@@ -13,6 +13,7 @@ from konductor_core.values.durations import WAITER_TTL
 from konductor_core.values.guests import split_guest
 from konductor_core.values.legacy import UNREADY, unready_node
 from konductor_core.values.origins import Origin
+from konductor_core.values.texts import shortened
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -60,7 +61,7 @@ class Obstacle(NamedTuple):
 
 def publish(namespace: str, found: Sequence[Obstacle]) -> Flow[None]:
     """Replace the obstacles of a namespace. They vanish after a minute, unless they are published again."""
-    found = [each._replace(text=each.text[:LONGEST_TEXT]) for each in found[:MOST]]
+    found = [each._replace(text=shortened(each.text, LONGEST_TEXT)) for each in found[:MOST]]
     # Earlier releases blame a quota for each Job among the obstacles, so the webhook's refusals have their own key.
     rows = [(each.who, each.text, each.owes, each.others) for each in found if not each.webhook]
     refused = [each._asdict() for each in found if each.webhook]

@@ -19,6 +19,7 @@ from konductor_core.values.identity import GROUP, ObjectRef
 from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, is_own_container
 from konductor_core.values.members import HOLD_ROLE, JOB_STAMP, JobStamp, PodRole
 from konductor_core.values.origins import Origin, arrival_at
+from konductor_core.values.texts import shortened
 from konductor_core.work.arrivals.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
 from konductor_core.work.conditions.revisions import RevisionRef, revision_of
 from konductor_core.work.lifecycle.crashes import crash_before_readiness, works_towards_readiness
@@ -91,7 +92,8 @@ class Containers(NamedTuple):
             if waiting.get("reason") == "CrashLoopBackOff" and (end := exit_of(pod)).ends_wait and end.message:
                 return containers._replace(stuck=name, reason=end.description)
             if waiting.get("reason", "") not in UNDER_WAY:
-                why = ": ".join(filter(None, (waiting["reason"], waiting.get("message", "")[:LONGEST_MESSAGE])))
+                message = shortened(waiting.get("message", ""), LONGEST_MESSAGE)
+                why = ": ".join(filter(None, (waiting["reason"], message)))
                 return containers._replace(stuck=name, reason=f"container {name}: {why}")
         return containers
 

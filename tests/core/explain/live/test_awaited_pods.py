@@ -7,6 +7,7 @@ import pytest
 from koncli.cluster.awaited_pods import PodReader
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
+from konductor_core.flows.reading import obstacles
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.gates.wait_for import Unmet
@@ -140,3 +141,19 @@ def test_apps_that_wait_for_each_others_service_are_one_deadlock_that_a_pod_with
 def test_a_pod_that_is_starting_ends_that_deadlock():
     (cause,) = overview(cold_start(pod("db-3", "Deployment/db"))).causes
     assert (cause.type, cause.text.endswith("pod db-3 is starting")) == ("running", True)
+
+
+def test_a_long_pull_error_keeps_its_beginning_and_its_end():
+    image = f"registry.example.org/{'team/' * 12}app:9"
+    message = f'Back-off pulling image "{image}": failed to resolve reference "{image}": Head "{image}": no such host'
+    pods = [pod("p", "Job/db", container=waiting("ImagePullBackOff", message))]
+    (cause,) = overview(snapshot({"w": pending("Job", "db")}, pods)).causes
+    assert 'Back-off pulling image "registry.example.org/' in cause.text
+    assert "…" in cause.text
+    assert cause.text.endswith("no such host")
+
+
+def test_the_note_on_a_long_obstacle_keeps_its_end():
+    write = next(obstacles.publish("etl", [obstacles.Obstacle("p", f"container {'x' * 400}: no such host")]))
+    (obstacle,) = obstacles.parse(write.args[2])
+    assert obstacle.text.endswith("no such host")
