@@ -16,3 +16,35 @@ def test_a_job_without_completions_brings_no_arrival(deadline):
     documents = [resource("Barrier", "b"), idle, job("report", wait_barrier="b")]
     assert report_of(documents).answer == "never"
     assert "barrier/b expects 1 arrival" in said(documents)[0]
+
+
+LOCKS = ["Semaphore", "Mutex", "RWMutex", "Lease"]
+
+
+@pytest.mark.parametrize("kind", LOCKS)
+@pytest.mark.parametrize(
+    "priority, spec, is_warned",
+    [
+        ("1000", {}, True),
+        ("1", {"maxBypass": "1m"}, True),
+        ("1000", {"maxBypass": "forever"}, False),
+        ("1000", {"maxBypass": "12h"}, False),
+        ("1000", {"maxBypass": "0"}, False),
+        ("0", {}, False),
+        ("-5", {}, False),
+    ],
+)
+def test_a_priority_is_warned_of_the_default_max_bypass(kind, priority, spec, is_warned):
+    urgent = job("urgent", priority=priority, **{f"acquire_{kind.lower()}": "db"})
+    report = report_of([resource(kind, "db", **spec), urgent])
+    assert report.answer == "fine"
+    assert ["set maxBypass: forever" in warning for warning in report.warnings] == [True] * is_warned
+
+
+def test_a_priority_is_warned_once_of_each_lock_with_the_default():
+    locks = [resource("Mutex", "a", keyed=True), resource("Mutex", "b", maxBypass="forever"), resource("Lease", "c")]
+    jobs = [job(name, priority="5", acquire_mutex="a/x, a/y, b", acquire_lease="c") for name in ("one", "two")]
+    of_lease, of_mutex = said([*locks, *jobs])
+    assert " lease/c," in of_lease
+    assert " mutex/a," in of_mutex
+    assert of_mutex.endswith("(the same for job/two)")

@@ -20,6 +20,7 @@ from konductor_core.values.shapes import mapping
 from konductor_webhook.injection.limits import Limits, limits_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.kube.open_barriers import open_barrier_warnings
+from konductor_webhook.validation.guesses import guess_warnings, objects_to_read
 from konductor_webhook.validation.sharing import refuse_spanning, refuse_uninvited
 from konductor_webhook.validation.templates import superseded_warning
 
@@ -39,6 +40,8 @@ MAX_CACHED: Final = 10_000
 """Facts of one sort that are kept in memory."""
 NAMED: Final = 5
 """Objects of a template that are looked up."""
+POD_WARNINGS_TIMEOUT: Final = 1.0
+"""Seconds for the lookups behind a pod's warnings. A pod is refused if its review times out."""
 
 
 class Objects:
@@ -109,15 +112,7 @@ class Objects:
         named = {each.ref(namespace).parent: each for each in (*wanted.waits, *wanted.arrives, *wanted.acquires)}
         if end := HoldEnd.of(wanted.hold_until, namespace):
             named.setdefault(end.ref.parent, Target(Kind.BARRIER, end.ref.name, key="" if wanted.run else end.ref.key))
-        documents: dict[ObjectRef, Json | None] = {}
-
-        async def read(ref: ObjectRef) -> None:
-            try:
-                documents[ref] = await self._cluster.object(ref)
-            except ApiError as error:
-                log.warning("%s: %s; the template is checked without it", ref, error)
-
-        await asyncio.gather(*map(read, [*named][:NAMED]))
+        documents = await self._read([*named])
         found = [
             self._warning(ref, namespace, named[ref], wanted.run, documents[ref]) for ref in named if ref in documents
         ]
@@ -134,7 +129,31 @@ class Objects:
             found = [each for each in check_alone(workload, specs) if each not in said]
         if ending:
             found.append(superseded_warning(ending[0], workload))
+        found += guess_warnings(namespace, wanted, documents)
         return [each for each in found if each]
+
+    async def pod_warnings(self, namespace: str, wanted: Coordination) -> list[str]:
+        """Return the `guess_warnings` for a pod that a user creates. Most pods need no lookup for them."""
+        try:
+            async with asyncio.timeout(POD_WARNINGS_TIMEOUT):
+                documents = await self._read(objects_to_read(namespace, wanted))
+        except TimeoutError:
+            log.warning("namespace %s: no answer in time; a pod is admitted without warnings", namespace)
+            return []
+        return guess_warnings(namespace, wanted, documents)
+
+    async def _read(self, refs: list[ObjectRef]) -> dict[ObjectRef, Json | None]:
+        """Return the first objects, with None for one that does not exist. One that cannot be read is left out."""
+        documents: dict[ObjectRef, Json | None] = {}
+
+        async def read(ref: ObjectRef) -> None:
+            try:
+                documents[ref] = await self._cluster.object(ref)
+            except ApiError as error:
+                log.warning("%s: %s; the review goes on without it", ref, error)
+
+        await asyncio.gather(*map(read, refs[:NAMED]))
+        return documents
 
     @staticmethod
     def _warning(ref: ObjectRef, namespace: str, target: Target, run: str, document: Json | None) -> str:

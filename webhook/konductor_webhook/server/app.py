@@ -169,6 +169,10 @@ class Server:
                 await self.objects.check_hold(request.namespace, verdict.wanted)
             except InvalidInput as error:
                 return Verdict(refusal=error.message)
+            # No user sees the warnings of a pod that a controller creates. Its template has had them.
+            if not mapping(request.object, "metadata").get("ownerReferences"):
+                warnings = await self.objects.pod_warnings(request.namespace, verdict.wanted)
+                return replace(verdict, warnings=(*verdict.warnings, *(f"konductor: {text}" for text in warnings)))
         return verdict
 
     async def _read_installation(self) -> None:

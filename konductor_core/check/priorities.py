@@ -1,0 +1,23 @@
+"""Warns of a `priority` that the `maxBypass` of a lock keeps from overtaking."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from konductor_core.pods.annotations import Annotation
+from konductor_core.pods.priorities import priority_warning
+
+if TYPE_CHECKING:
+    from konductor_core.check.findings import Search
+
+__all__ = ["with_default_max_bypass"]
+
+
+def with_default_max_bypass(search: Search) -> None:
+    """Warn of each lock with the default `maxBypass` that a workload with a raised priority acquires."""
+    pipeline = search.pipeline
+    for workload in pipeline.workloads:
+        for acquire in workload.wanted.acquires:
+            lock = acquire.ref(workload.ref.namespace).parent
+            if text := priority_warning(workload.wanted.priority, workload.name_of(lock), pipeline.objects.get(lock)):
+                pipeline.warn(workload.part, Annotation.PRIORITY, [f"{workload.ref.id}: {text}"])

@@ -1,0 +1,44 @@
+"""Warnings about valid annotations that a new user is likely to write, and that do not do what they seem to.
+
+They depend on the resources that a pod names. Both pod templates and pods get them. Does no I/O.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from konductor_core.errors import InvalidInput
+from konductor_core.models.registry import SPECS
+from konductor_core.pods.priorities import priority_warning
+from konductor_core.values.identity import Kind
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from konductor_core.pods.coordination import Coordination
+    from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.shapes import Json
+
+__all__ = ["guess_warnings", "objects_to_read"]
+
+
+def objects_to_read(namespace: str, wanted: Coordination) -> list[ObjectRef]:
+    """Return the resources on which the `guess_warnings` of a pod depend."""
+    refs = _locks(namespace, wanted) if wanted.priority > 0 else []
+    return [*dict.fromkeys(refs)]
+
+
+def guess_warnings(namespace: str, wanted: Coordination, documents: Mapping[ObjectRef, Json | None]) -> list[str]:
+    """Return the warnings. `documents` has the resources that were looked up, with None for those that do not exist."""
+    warnings = []
+    for lock in _locks(namespace, wanted):
+        if document := documents.get(lock):
+            with suppress(InvalidInput):  # the resource's own status reports an invalid spec
+                spec = SPECS[Kind(lock.kind)].from_dict(document.get("spec"))
+                warnings.append(priority_warning(wanted.priority, lock.relative_to(namespace), spec))
+    return [warning for warning in dict.fromkeys(warnings) if warning]
+
+
+def _locks(namespace: str, wanted: Coordination) -> list[ObjectRef]:
+    return [acquire.ref(namespace).parent for acquire in wanted.acquires]
