@@ -13,7 +13,7 @@ from konductor_core.gates.evaluate import reference_of, references
 from konductor_core.models import BarrierSpec, GateSpec
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import Kind
-from konductor_core.values.similar import similar_object
+from konductor_core.values.similar import kind_advice, similar_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -102,6 +102,8 @@ def _is_missing(pipeline: Pipeline, ref: ObjectRef, known: set[ObjectRef], names
 def _unknown(ref: ObjectRef, home: str, known: set[ObjectRef], generated: set[ObjectRef]) -> str:
     if ref._replace(name=f"{ref.name}-") in generated:
         return f"{ref.relative_to(home)}, but {generated_name(ref)}"
+    if advice := kind_advice(ref):
+        return f"{ref.relative_to(home)}, which no manifest defines: {advice}"
     is_own = ref.kind in set(Kind)  # a gate may also name workloads
     guess = similar_object(ref, [other for other in known if (other.kind in set(Kind)) == is_own])
     remedy = f"did you mean {guess.relative_to(home)}?" if guess else "add its manifest"

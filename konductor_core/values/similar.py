@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from konductor_core.errors import did_you_mean
+from konductor_core.errors import InvalidInput, did_you_mean
 from konductor_core.values.amounts import LEASED
+from konductor_core.values.identity import GROUP, Kind
+from konductor_core.values.names import check_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["similar_object"]
+__all__ = ["behind_kind", "kind_advice", "similar_object"]
 
 
 def similar_object(ref: ObjectRef, known: Iterable[ObjectRef]) -> ObjectRef | None:
@@ -28,3 +30,29 @@ def similar_object(ref: ObjectRef, known: Iterable[ObjectRef]) -> ObjectRef | No
             namesakes = [other for other in candidates if other.name == name]
             return min(namesakes, key=lambda other: other.kind != ref.kind)
     return None
+
+
+def behind_kind(ref: ObjectRef) -> ObjectRef | None:
+    """Return the object that a user may have meant who wrote its kind before its name; None for other references.
+
+    `acquire-semaphore: semaphore/warehouse` names the key `warehouse` of a semaphore called `semaphore`. That is valid,
+    so call this only if no such object exists.
+    """
+    name = ref.key.partition("/")[0]
+    try:
+        if Kind.parse(ref.name.removesuffix(f".{GROUP}")) == ref.kind:
+            return ref._replace(name=check_name(name, "name"), key="")
+    except InvalidInput:  # the name is no kind, or the key is no name
+        pass
+    return None
+
+
+def kind_advice(ref: ObjectRef) -> str:
+    """Return what to write instead of a reference that has an object `behind_kind`; nothing for other references."""
+    meant = behind_kind(ref)
+    if meant is None:
+        return ""
+    return (
+        f"write {meant.name} in place of {ref.name}/{meant.name}, which is read as a key of a {ref.kind.lower()} "
+        f"named {ref.name}"
+    )

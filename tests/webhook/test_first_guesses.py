@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS
 from tests.webhook.cluster import api_with, warnings, webhook
 from tests.webhook.pods import pod
 from tests.webhook.serving import review
@@ -66,3 +67,29 @@ async def test_a_pod_of_a_controller_gets_no_warning_because_no_user_would_see_i
 
 async def test_a_pod_may_come_before_its_lock():
     assert await of_pod(api_with(), {"acquire-mutex": "db", "priority": "1"}) == []
+
+
+@pytest.mark.parametrize("kind, annotation", [*WAITS.items(), *ACQUIRES.items(), *ARRIVES.items()])
+async def test_a_kind_before_the_name_is_to_be_left_out(kind, annotation):
+    objects = {f"{kind.key}_warehouse": SPECS.get(kind.key, {})}
+    assert await of_both(objects, {annotation.word: f"{kind.key}/warehouse"}) == [
+        (
+            f"konductor: write warehouse in place of {kind.key}/warehouse, which is read as a key of a {kind.key} "
+            f"named {kind.key}"
+        )
+    ]
+
+
+async def test_each_name_of_a_list_is_corrected_with_any_spelling_of_the_kind():
+    said = await of_both({}, {"acquire-semaphore": "sem/a=2, sem/b/acme, semaphores/c, semaphore.konductor.io/d"})
+    assert [warning.split()[2] for warning in said] == ["a", "b", "c", "d"]
+
+
+async def test_a_keyed_resource_may_be_named_like_its_kind():
+    assert await of_both({"mutex_mutex": {"keyed": True}}, {"acquire-mutex": "mutex/warehouse"}) == []
+
+
+@pytest.mark.parametrize("entry", ["lease/warehouse", "mutex/No%20Name", "mutex"])
+async def test_other_names_that_do_not_exist_keep_their_warning(entry):
+    (warning,) = await warnings(api_with(), {"acquire-mutex": entry})
+    assert "does not exist yet" in warning

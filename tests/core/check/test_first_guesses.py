@@ -2,6 +2,7 @@
 
 import pytest
 
+from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS
 from tests.core.check.documents import job, report_of, said
 
 
@@ -48,3 +49,14 @@ def test_a_priority_is_warned_once_of_each_lock_with_the_default():
     assert " lease/c," in of_lease
     assert " mutex/a," in of_mutex
     assert of_mutex.endswith("(the same for job/two)")
+
+
+@pytest.mark.parametrize("kind, annotation", [*WAITS.items(), *ACQUIRES.items(), *ARRIVES.items()])
+def test_a_kind_before_the_name_is_to_be_left_out(kind, annotation):
+    load = job("load", **{annotation.word: f"{kind.key}/warehouse"})
+    findings = report_of([resource(kind.value, "warehouse"), load]).findings
+    assert f": write warehouse in place of {kind.key}/warehouse" in str(findings[0])
+
+
+def test_a_keyed_resource_may_be_named_like_its_kind():
+    assert said([resource("Mutex", "mutex", keyed=True), job("load", acquire_mutex="mutex/warehouse")]) == []

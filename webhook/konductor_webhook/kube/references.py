@@ -17,6 +17,7 @@ from konductor_core.pods.coordination import Target
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import API_VERSION, Kind, ObjectRef
 from konductor_core.values.shapes import mapping
+from konductor_core.values.similar import kind_advice
 from konductor_webhook.injection.limits import Limits, limits_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.kube.open_barriers import open_barrier_warnings
@@ -129,8 +130,8 @@ class Objects:
             found = [each for each in check_alone(workload, specs) if each not in said]
         if ending:
             found.append(superseded_warning(ending[0], workload))
-        found += guess_warnings(namespace, wanted, documents)
-        return [each for each in found if each]
+        found = [*guess_warnings(namespace, wanted, documents), *found]
+        return [each for each in dict.fromkeys(found) if each]
 
     async def pod_warnings(self, namespace: str, wanted: Coordination) -> list[str]:
         """Return the `guess_warnings` for a pod that a user creates. Most pods need no lookup for them."""
@@ -159,6 +160,8 @@ class Objects:
     def _warning(ref: ObjectRef, namespace: str, target: Target, run: str, document: Json | None) -> str:
         name = ref.relative_to(namespace)
         if document is None:
+            if advice := kind_advice(target.ref(namespace)):
+                return advice
             return f"{name} does not exist yet: apply its manifest, or correct the name"
         spec = mapping(document, "spec")
         if spec.get("keyed") and not (target.key or (run and target.kind.opens)):

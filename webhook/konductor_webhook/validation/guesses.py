@@ -12,6 +12,7 @@ from konductor_core.errors import InvalidInput
 from konductor_core.models.registry import SPECS
 from konductor_core.pods.priorities import priority_warning
 from konductor_core.values.identity import Kind
+from konductor_core.values.similar import behind_kind, kind_advice
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -25,19 +26,26 @@ __all__ = ["guess_warnings", "objects_to_read"]
 
 def objects_to_read(namespace: str, wanted: Coordination) -> list[ObjectRef]:
     """Return the resources on which the `guess_warnings` of a pod depend."""
-    refs = _locks(namespace, wanted) if wanted.priority > 0 else []
+    refs = [ref.parent for ref in _named(namespace, wanted) if behind_kind(ref)]
+    if wanted.priority > 0:
+        refs += _locks(namespace, wanted)
     return [*dict.fromkeys(refs)]
 
 
 def guess_warnings(namespace: str, wanted: Coordination, documents: Mapping[ObjectRef, Json | None]) -> list[str]:
     """Return the warnings. `documents` has the resources that were looked up, with None for those that do not exist."""
-    warnings = []
+    absent = {ref for ref, document in documents.items() if document is None}
+    warnings = [kind_advice(ref) for ref in _named(namespace, wanted) if ref.parent in absent]
     for lock in _locks(namespace, wanted):
         if document := documents.get(lock):
             with suppress(InvalidInput):  # the resource's own status reports an invalid spec
                 spec = SPECS[Kind(lock.kind)].from_dict(document.get("spec"))
                 warnings.append(priority_warning(wanted.priority, lock.relative_to(namespace), spec))
     return [warning for warning in dict.fromkeys(warnings) if warning]
+
+
+def _named(namespace: str, wanted: Coordination) -> list[ObjectRef]:
+    return [target.ref(namespace) for target in (*wanted.waits, *wanted.arrives, *wanted.acquires)]
 
 
 def _locks(namespace: str, wanted: Coordination) -> list[ObjectRef]:

@@ -24,6 +24,7 @@ from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET
 from konductor_core.supervision.superseded import are_superseded, with_followers
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.participants import Participant
+from konductor_core.values.similar import kind_advice
 from konductor_core.work.arrivals import tombstones
 from konductor_core.work.arrivals.outcomes import replaceable_until
 from konductor_core.work.arrivals.roster import Times, roster, work_of
@@ -334,7 +335,7 @@ class Arrivals:
         now = asyncio.get_running_loop().time()
         if now < self._absent_since.setdefault(place, now) + RETRY:
             return
-        text = f"{place.parent.id} does not exist yet: apply its manifest, or correct the name"
+        text = kind_advice(place) or f"{place.parent.id} does not exist yet: apply its manifest, or correct the name"
         done = roster(pods, self._ledger.jobs, Times(), self._ledger.jobs).done
         for pod, target, _ in filter(attrgetter("is_by_controller"), done):
             if self._settled[pod.uid].isdisjoint({target.object, text}):

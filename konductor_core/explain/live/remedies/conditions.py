@@ -15,7 +15,7 @@ from konductor_core.models.gate import REPLICATED
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.legacy import ABSENT, observed_state
 from konductor_core.values.selectors import is_selector
-from konductor_core.values.similar import similar_object
+from konductor_core.values.similar import behind_kind, kind_advice, similar_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -107,12 +107,18 @@ def advice_for(graph: WaitGraph, waits: Iterable[Wait]) -> str:
 
 def of_absent(graph: WaitGraph, ref: ObjectRef) -> Iterator[Remedy]:
     """Yield the steps that correct the name of a missing object, or create the object."""
+    how = f": {_IN_MANIFEST}" if any(wait.pod for wait in graph.waiting_for(ref)) else ""
+    if ref.parent not in graph.statuses and (meant := behind_kind(ref)):
+        # No command creates a semaphore named `semaphore`: its permits would add to the limit of the one that is meant.
+        yield Remedy(kind_advice(ref) + how)
+        if meant not in graph.statuses:
+            yield Remedy(f"apply the manifest of {meant.id} too")
+        return
     risk = ""
     if meant := similar_object(ref, graph.statuses):
         wrong = [
             word for word, differs in (("kind", meant.kind != ref.kind), ("name", meant.name != ref.name)) if differs
         ]
-        how = f": {_IN_MANIFEST}" if any(wait.pod for wait in graph.waiting_for(ref)) else ""
         yield Remedy(f"correct the {' and the '.join(wrong)}, if you meant {meant.id}{how}")
         risk = f"its users do not wait for those of {meant.id}"
     elif Kind(ref.kind).opens and not ref.key:
