@@ -1,4 +1,7 @@
-"""Adds the pods behind awaited Jobs, workloads and Services to a snapshot, with the user's own kubectl."""
+"""Adds what only the cluster knows of awaited Jobs, workloads and Services to a snapshot, with the user's own kubectl.
+
+That is the pods behind them and, for one that does not exist, the other names of its kind.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import targets_with_pods
+from konductor_core.explain.live.misspellings import absent_targets
+from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.names import check_namespace
 from konductor_core.work.lifecycle.troubles import NamespacePods
 
@@ -21,6 +26,7 @@ if TYPE_CHECKING:
 __all__ = ["PodReader"]
 
 NAMESPACES_READ: Final = 5
+NAME_LISTS_READ: Final = 5
 FRESH_FOR: Final = 10.0
 """Seconds for which `top` and the web UI use the same lists."""
 
@@ -31,9 +37,10 @@ class PodReader:
     def __init__(self, cluster: Cluster | None) -> None:
         self._cluster = cluster
         self._lists: dict[str, tuple[float, NamespacePods | None]] = {}
+        self._names: dict[tuple[str, str], tuple[float, tuple[str, ...]]] = {}
 
     def add_pods(self, snapshot: NamespaceSnapshot) -> NamespaceSnapshot:
-        """Return the snapshot with its `awaited_pods`, as far as the user may list them."""
+        """Return the snapshot with its `awaited_pods` and `cluster_names`, as far as the user may list them."""
         if self._cluster is None or not self._cluster.has_redis:
             return snapshot
         targets = sorted(targets_with_pods(snapshot), key=lambda target: target.namespace != snapshot.namespace)
@@ -42,13 +49,31 @@ class PodReader:
             with suppress(InvalidInput):  # any pod may have written that name to Redis
                 if pods := self._pods_of(self._cluster, check_namespace(namespace)):
                     behind |= {target: pods.behind(target) for target in targets if target.namespace == namespace}
-        return replace(snapshot, awaited_pods=behind)
+        names = {}
+        scopes = dict.fromkeys((target.namespace, target.kind) for target in absent_targets(snapshot))
+        for namespace, kind in [*scopes][:NAME_LISTS_READ]:
+            with suppress(InvalidInput):
+                names[namespace, kind] = self._names_of(self._cluster, check_namespace(namespace), kind)
+        return replace(snapshot, awaited_pods=behind, cluster_names=names)
+
+    def _names_of(self, cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
+        scope = namespace, kind
+        if scope not in self._names or time.monotonic() > self._names[scope][0] + FRESH_FOR:
+            names = _read_names(cluster, namespace, kind)
+            self._names[scope] = time.monotonic(), names
+        return self._names[scope][1]
 
     def _pods_of(self, cluster: Cluster, namespace: str) -> NamespacePods | None:
         if namespace not in self._lists or time.monotonic() > self._lists[namespace][0] + FRESH_FOR:
             pods = _read(cluster, namespace)
             self._lists[namespace] = time.monotonic(), pods
         return self._lists[namespace][1]
+
+
+def _read_names(cluster: Cluster, namespace: str, kind: str) -> tuple[str, ...]:
+    """Return the names of one kind that a manifest can wait for. The Jobs of a CronJob have a new name each time."""
+    resources = map(KubeObject, cluster.get(namespace, f"{kind.lower()}s").get("items", ()))
+    return tuple(resource.name for resource in resources if resource.controller.get("kind") != "CronJob")
 
 
 def _read(cluster: Cluster, namespace: str) -> NamespacePods | None:

@@ -61,6 +61,7 @@ class WaitGraph:
         self.missing_controller = scene.missing_controller
         self.failed_waits = scene.failed_waits
         self.awaited_pods = scene.awaited_pods
+        self.cluster_names = scene.cluster_names
         self.hosts = [WaitGraph(host) for host in scene.hosts]
         self._unknown_pods = scene.unknown_pods
         self.obstacles = {each.who: each for each in scene.awaited.obstacles}

@@ -108,6 +108,8 @@ class NamespaceSnapshot:
     """The namespace of the controllers, if none of them leads."""
     awaited_pods: dict[ObjectRef, tuple[AwaitedPod, ...]] = field(default_factory=dict)
     """By awaited Job, workload or Service. Redis does not have them: koncli adds them if it may read the cluster."""
+    cluster_names: dict[tuple[str, str], tuple[str, ...]] = field(default_factory=dict)
+    """By namespace and kind, the names that exist where an awaited one does not. koncli adds them from the cluster."""
 
 
 def read_scene(

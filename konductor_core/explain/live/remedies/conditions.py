@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.blockers import FailedWork
+from konductor_core.explain.live.misspellings import suggestion_for
 from konductor_core.explain.live.remedies.failed_work import logs_of_job, reopening, rerun, rerun_of_job
 from konductor_core.explain.live.remedies.pods import look_at_pod, of_awaited_pod
 from konductor_core.explain.live.remedies.remedy import Remedy, describe, koncli, kubectl, reopen_command
@@ -55,8 +56,7 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
     elif condition.outlook == "absent" and target.kind in set(Kind) and target.namespace == graph.namespace:
         yield from of_absent(graph, target)
     elif condition.outlook == "absent":
-        yield Remedy(f"if the name is right, apply the manifest of {target.id}")
-        yield Remedy(f"if the name is wrong, {_IN_MANIFEST}")
+        yield from _of_absent_target(graph, target)
     elif condition.outlook == "failed" and condition.may_stay_unmet:
         yield Remedy(f"{target.id} has not failed, so you can delete what waits for its failure")
     elif condition.outlook == "failed" and target.kind == "Job":
@@ -68,6 +68,14 @@ def meeting(graph: WaitGraph, condition: Unmet) -> Iterator[Remedy]:  # noqa: C9
         if (target.kind, condition.word) == ("Job", "Pending") and target not in graph.awaited_pods:
             pods = command_line("kubectl", "-n", target.namespace, "get", "pods", f"--selector=job-name={target.name}")
             yield Remedy("see why its pods do not run", pods, "inspect")
+
+
+def _of_absent_target(graph: WaitGraph, target: ObjectRef) -> list[Remedy]:
+    """Return the steps towards an awaited Kubernetes resource that does not exist, the more likely one first."""
+    creating = Remedy(f"if the name is right, apply the manifest of {target.id}")
+    if suggestion := suggestion_for(graph, target):
+        return [Remedy(f"{suggestion} Then {_IN_MANIFEST}"), creating]
+    return [creating, Remedy(f"if the name is wrong, {_IN_MANIFEST}")]
 
 
 def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Iterator[Remedy]:
@@ -136,7 +144,9 @@ def of_gate(graph: WaitGraph, gate: GateStatus) -> Iterator[Remedy]:
     yield from map(Remedy, dict.fromkeys(check.remedy for check in conditions if check.remedy))
     for condition in (failed or [check for check in conditions if not check.remedy])[:1]:
         target, state = condition.ref, observed_state(condition.message)
-        if state == ABSENT:
+        if state == ABSENT and (suggestion := suggestion_for(graph, target)):
+            yield Remedy(f"{suggestion} Then correct the name in the gate; else create {target.id}")
+        elif state == ABSENT:
             yield Remedy(f"create {target.id}, or correct its name in the gate")
         elif target.kind == "Job" and state == "Failed":
             yield logs_of_job(graph, target, f"see why {target.id} has failed")

@@ -1,11 +1,19 @@
 """What `koncli explain` advises for the things that a new user is likely to write."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from koncli.cluster.awaited_pods import PodReader
 from konductor_core.explain.live.overview import overview
+from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
+from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import MutexSpec
 from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.legacy import ABSENT
+from konductor_core.values.origins import Origin
+from tests.core.explain.live.given import check, gate
 from tests.support.scenes import NOW, listener, permits, waiter
 
 
@@ -40,3 +48,63 @@ def test_a_resource_may_be_named_like_its_kind(keyed):
     ref = ObjectRef(Kind.MUTEX, "etl", "mutex", "warehouse")
     remedies = remedies_for(ref, permits(Kind.MUTEX, "mutex", spec=MutexSpec(keyed=keyed)))
     assert not [remedy for remedy in remedies if "in place of" in remedy.text]
+
+
+def waiting_for(condition, origins=None):
+    return NamespaceSnapshot("etl", (), Awaited(NOW, gated=(GatedPod("w", NOW, (condition,)),)), origins=origins or {})
+
+
+def absent(kind, name, **more):
+    return Unmet(check(kind, name, "Complete", ABSENT, **more), "absent")
+
+
+def first_remedy(snapshot, **lists):
+    """Return the first remedy, in a cluster that has these names, or this metadata, of each kind."""
+
+    def get(_namespace, kind):
+        entries = lists.get(kind, ())
+        return {"items": [{"metadata": {"name": entry} if isinstance(entry, str) else entry} for entry in entries]}
+
+    cluster = SimpleNamespace(has_redis=True, get=lambda namespace, kind, *_: get(namespace, kind))
+    (cause,) = overview(PodReader(cluster).add_pods(snapshot)).causes
+    return cause.remedies[0].text
+
+
+@pytest.mark.parametrize("kind", ["Job", "Pod", "Deployment", "StatefulSet", "DaemonSet", "Service"])
+def test_a_misspelt_name_gets_the_closest_one_of_the_cluster(kind):
+    text = first_remedy(waiting_for(absent(kind, "imprt")), **{f"{kind.lower()}s": ["other", "import"]})
+    assert text.startswith(f"did you mean {kind.lower()}/import? Then change the manifest")
+
+
+def test_a_name_of_another_namespace_is_suggested_with_that_namespace():
+    snapshot = waiting_for(absent("Job", "imprt", namespace="data"))
+    assert first_remedy(snapshot, jobs=["import"]).startswith("did you mean data/job/import?")
+
+
+def test_a_gate_gets_the_suggestion_too():
+    snapshot = NamespaceSnapshot("etl", (gate("g", absent("Job", "imprt").check),), Awaited(NOW))
+    assert first_remedy(snapshot, jobs=["import"]).startswith("did you mean job/import? Then correct")
+
+
+@pytest.mark.parametrize(
+    "kind, origin",
+    [("Job", Origin("Job", "import")), ("StatefulSet", Origin("Pod", "import-0", owners=("statefulset/import",)))],
+)
+def test_without_the_cluster_the_workloads_of_known_pods_are_suggested(kind, origin):
+    snapshot = waiting_for(absent(kind, "imprt"), {"import-0": origin})
+    assert first_remedy(snapshot).startswith(f"did you mean {kind.lower()}/import?")
+
+
+@pytest.mark.parametrize(
+    "origins, jobs",
+    [
+        ({}, ["cleanup"]),
+        ({}, ["import", "import-2"]),  # it was created after the controller's last look
+        ({"w": Origin("Job", "import-2")}, ["import-2"]),  # the waiter itself
+        ({"p": Origin("Job", "import-2", gone_ms=NOW)}, []),
+        ({"p": Origin("Job", "import-29953290")}, []),
+        ({}, [{"name": "import-1", "ownerReferences": [{"kind": "CronJob", "name": "import", "controller": True}]}]),
+    ],
+)
+def test_no_job_is_suggested_that_cannot_be_meant(origins, jobs):
+    assert first_remedy(waiting_for(absent("Job", "import"), origins), jobs=jobs).startswith("if the name is right")
