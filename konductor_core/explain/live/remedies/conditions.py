@@ -83,9 +83,11 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
         yield look_at_pod(target.namespace, pod)
     else:
         yield logs_of_job(graph, target, f"see how {target.id} has ended", has_pods=condition.has_pods)
-    text = f"replace {target.id} with a corrected Job, or roll out a release that waits for another Job"
+    text = f"replace {target.id} with a corrected Job"
     if condition.jobs:
-        text = f"replace {target.id} with a corrected Job, or delete it if another selected Job does its work"
+        text += ", or delete it if another selected Job does its work"
+    elif any(_is_of_app(graph, wait) for wait in graph.waiting_for(target)):
+        text += ", or roll out a release that waits for another Job"
     again = rerun_of_job(graph, target) if condition.word == "Failed" else None
     # Only the user knows which repair fits, and the short form of a cause has room for one.
     if again and again.is_rerun and not again.risk and not graph.is_local:
@@ -96,14 +98,19 @@ def _of_failed_job(graph: WaitGraph, target: ObjectRef, condition: Unmet) -> Ite
         yield again
 
 
+def _is_of_app(graph: WaitGraph, wait: Wait) -> bool:
+    """Return whether the waiting pod belongs to a long-running app, such as a Deployment."""
+    kinds = {owner.partition("/")[0] for owner in graph.origins.owners(wait.pod)}
+    return bool(kinds & {"replicaset", "statefulset", "daemonset"})
+
+
 def advice_for(graph: WaitGraph, waits: Iterable[Wait]) -> str:
     """Return the better condition for an app that waits for a whole rollout, while old replicas may still serve."""
     for wait in waits:
         condition = wait.condition
         if not condition or condition.check.type not in REPLICATED or condition.check.value:
             continue
-        kinds = {owner.partition("/")[0] for owner in graph.origins.owners(wait.pod)}
-        if kinds & {"replicaset", "statefulset", "daemonset"}:
+        if _is_of_app(graph, wait):
             workload = condition.check.ref
             service = workload._replace(kind="Service").relative_to(graph.namespace)
             return (

@@ -108,3 +108,20 @@ def test_without_the_cluster_the_workloads_of_known_pods_are_suggested(kind, ori
 )
 def test_no_job_is_suggested_that_cannot_be_meant(origins, jobs):
     assert first_remedy(waiting_for(absent("Job", "import"), origins), jobs=jobs).startswith("if the name is right")
+
+
+@pytest.mark.parametrize(
+    "waiter, has_releases",
+    [
+        (Origin("Job", "report"), False),
+        (Origin("Pod", "w"), False),
+        (Origin("Deployment", "web", owners=("replicaset/web-1", "deployment/web")), True),
+        (Origin("Pod", "w", owners=("statefulset/db",)), True),
+    ],
+)
+def test_only_a_long_running_app_is_told_of_a_release(waiter, has_releases):
+    failed = Unmet(check("Job", "import", "Complete", "Failed"), "failed", "Failed")
+    (cause,) = overview(waiting_for(failed, {"w": waiter})).causes
+    repair = dict(cause.rows(NOW))["Repair"]
+    assert repair.endswith("koncli rerun job/import -n etl")
+    assert ("release" in repair) == has_releases
