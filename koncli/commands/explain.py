@@ -153,9 +153,24 @@ def _page(app: App, found: Explanation | Overview, details: list[str]) -> str:
     told = {unbroken(cause.text) for cause in shown}
     details = [line for line in details if line.strip() not in told]
     notes = [f"{found.unread} more objects of the namespace were not read"] if found.unread else []
-    if not is_whole and (found.causes[CAUSES_SHOWN:] or any(cause.remedies[2:] for cause in shown)):
-        notes.append("-o wide shows all causes and remedies")
+    if note := _left_out(found, shown, is_whole=is_whole):
+        notes.append(note)
     return "\n\n".join("\n".join(lines) for lines in (*blocks, details, notes) if lines)
+
+
+def _left_out(found: Explanation | Overview, shown: tuple[Cause, ...], *, is_whole: bool) -> str:
+    """Return how many causes the page leaves out, and how to see them or further remedies; nothing if it has all."""
+    if is_whole:
+        how = "name a workload or a resource to see its causes"
+    elif found.omitted_causes:
+        how = f"-o wide shows {len(found.causes)} causes with all their remedies"
+    else:
+        how = "-o wide shows all causes and remedies"
+    hidden = len(found.causes) + found.omitted_causes - len(shown)
+    if hidden:
+        return f"{hidden} more {'cause is' if hidden == 1 else 'causes are'} not shown; {how}"
+    has_more_remedies = not is_whole and any(cause.remedies[2:] for cause in shown)
+    return how if has_more_remedies else ""
 
 
 def _card(app: App, cause: Cause, rows: list[tuple[str, str]]) -> list[str]:

@@ -60,9 +60,21 @@ class State:
         return WaitGraph(self.scene)
 
     @cached_property
+    def _diagnosed(self) -> tuple[tuple[Cause, ...], int]:
+        diagnosis = Diagnosis(self.graph)  # not kept: it changes as it answers, and threads share a state
+        return diagnosis.causes(), diagnosis.omitted()
+
+    @property
     def causes(self) -> tuple[Cause, ...]:
         """The causes of all waits and failures."""
-        return Diagnosis(self.graph).causes()
+        causes, _ = self._diagnosed
+        return causes
+
+    @property
+    def omitted_causes(self) -> int:
+        """The number of causes that were beyond the limit, and are not in `causes`."""
+        _, omitted = self._diagnosed
+        return omitted
 
     @cached_property
     def past(self) -> History:

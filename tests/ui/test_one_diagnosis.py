@@ -128,3 +128,19 @@ def test_a_missing_controller_is_named_although_only_it_would_know_the_waiters(k
     with pytest.raises(NotFound) as error:
         k.explain("job/load")
     assert "no controller" in error.value.hint
+
+
+def test_the_web_ui_counts_the_causes_that_it_leaves_out(k):
+    for number in range(53):
+        k.barrier(f"b{number}").define(1)
+        k.barrier(f"b{number}").fail("broken")
+    feeds = Feeds(lambda _: k, lambda _: None)
+    try:
+        feed = feeds.get("etl")
+        until(lambda: not feed.is_partial, "the first read")
+        source = SimpleNamespace(where="", runnable=str, planned=lambda _: (), phases=lambda _: {})
+        pages = Pages(source, feeds)
+        assert "43 more causes are not shown" in pages.render("/etl", {}).html
+        assert "50 more causes are not shown" in pages.render("/etl/pipeline", {}).html
+    finally:
+        feeds.close()

@@ -146,6 +146,14 @@ class Diagnosis:
 
         Superseded work for which nothing waits comes last, and is left out unless `nodes` are given.
         """
+        causes = map(self._cause, sorted(self._roots(nodes), key=self._urgency)[:CAUSES_MOST])
+        return tuple(sorted(causes, key=self._rank))
+
+    def omitted(self, nodes: Iterable[Node] | None = None) -> int:
+        """Return the number of causes that `causes` leaves out because of `CAUSES_MOST`."""
+        return max(0, len(self._roots(nodes)) - CAUSES_MOST)
+
+    def _roots(self, nodes: Iterable[Node] | None) -> list[Root]:
         blockers = self._blockers
         starts = [*blockers.needs] if nodes is None else [*nodes]
         if blockers.missing_controller:  # even if nothing is known to wait: only the controller sees gated pods
@@ -155,8 +163,7 @@ class Diagnosis:
         roots = [node for node in distances(starts, blockers.needs) if isinstance(node, Root)]
         if nodes is None:
             roots = [root for root in roots if not self._is_over(root)]
-        causes = map(self._cause, sorted(roots, key=self._urgency)[:CAUSES_MOST])
-        return tuple(sorted(causes, key=self._rank))
+        return roots
 
     def _rank(self, cause: Cause) -> tuple[bool, bool, int, int]:
         return cause.is_over, not cause.needs_action, _TYPES.index(cause.type), cause.since_ms or self._graph.now_ms

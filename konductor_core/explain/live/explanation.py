@@ -83,6 +83,8 @@ class Explanation:
     """The number of objects that were beyond the limit, and were not read."""
     usage: tuple[PermitStatus, ...] = ()
     """The objects of the chain that have use and waits by namespace."""
+    omitted_causes: int = 0
+    """The number of causes that were beyond the limit, and are not in `causes`."""
 
     @property
     def remedies(self) -> tuple[Remedy, ...]:
@@ -118,6 +120,7 @@ class Explanation:
             **certain,
             "summary": self.summary,
             "causes": [cause.to_dict() for cause in self.causes],
+            **({"omittedCauses": self.omitted_causes} if self.omitted_causes else {}),
             "chain": [link.to_dict() for link in self.chain],
             "cycle": [
                 {
@@ -230,7 +233,9 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
     with suppress(*[NotFound] * is_shared):
         found.insert(0, _Subject(graph, what, ref, may_be_guest=not is_holder))
     found.sort(key=lambda subject: not subject.is_waiting)
-    causes = Diagnosis(graph).causes(node for subject in found for node in (*subject.waits, *subject.failed))
+    diagnosis = Diagnosis(graph)
+    nodes = [node for subject in found for node in (*subject.waits, *subject.failed)]
+    causes = diagnosis.causes(nodes)
     deadlocks = [*(find_deadlock(subject.graph, subject.waits) for subject in found), *(c.deadlock for c in causes)]
     return Explanation(
         subject=ref.id if ref else what,
@@ -239,6 +244,7 @@ def explain_in(graph: WaitGraph, what: str, *, is_holder: bool = False) -> Expla
         chain=tuple(_placed(link, s.graph.namespace) if is_shared else link for s in found for link in s.chain.links),
         deadlock=next(filter(None, deadlocks), None),
         causes=causes,
+        omitted_causes=diagnosis.omitted(nodes),
         now_ms=graph.now_ms,
         unread=sum(each.unread for each in (graph, *graph.hosts)),
         usage=tuple(status for subject in found for status in subject.chain.shared),

@@ -64,12 +64,15 @@ class Overview:
     """The objects that superseded work has left behind. They need no action."""
     past_failures: tuple[str, ...] = ()
     """The failed runs for which nothing waits, and after which a later run has succeeded."""
+    omitted_causes: int = 0
+    """The number of causes that were beyond the limit, and are not in `causes`."""
 
     def to_dict(self) -> dict[str, Any]:
         """Return the JSON of `koncli explain` without an argument."""
         return {
             "namespace": self.namespace,
             "causes": [cause.to_dict() for cause in self.causes],
+            **({"omittedCauses": self.omitted_causes} if self.omitted_causes else {}),
             "stuck": [each.to_dict() for each in self.stuck],
             "superseded": [*self.superseded],
             "pastFailures": [*self.past_failures],
@@ -89,10 +92,12 @@ def overview_of(graph: WaitGraph) -> Overview:
     stuck = [*_stuck(graph), *(each for host in graph.hosts for each in _concerning(host, namespace))]
     pods = {wait.pod and wait.actor for wait in graph.waits()}
     pods |= {wait.pod for host in graph.hosts for wait in host.waits() if wait.namespace == namespace}
+    diagnosis = Diagnosis(graph)
     return Overview(
         namespace=namespace,
         stuck=tuple(sorted(stuck, key=lambda each: not each.deadlock)),
-        causes=Diagnosis(graph).causes(),
+        causes=diagnosis.causes(),
+        omitted_causes=diagnosis.omitted(),
         pods=frozenset(pods),
         superseded=tuple(ref.id for ref in graph.superseded),
         past_failures=tuple(ref.id for ref in past_failures(graph)),

@@ -11,14 +11,14 @@ import sys
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from konductor_core import AsyncKonductor
+import pytest
+
+from konductor_core import AsyncKonductor, Konductor
 from konductor_core.errors import NotFound, Unavailable
 from konductor_core.flows.reading import scenes
 from tests.support.servers import free_port, until
 
 if TYPE_CHECKING:
-    import pytest
-
     from konductor_core.explain.live.explanation import Explanation
     from tests.cli.running import Cli
 
@@ -210,3 +210,24 @@ def test_without_redis_it_points_to_the_events_of_the_pods(cli: Cli) -> None:
     done = cli("-n", "shop", "--redis-url", f"redis://127.0.0.1:{free_port()}", "explain", "deployment/web")
     assert done.code == Unavailable.exit_code
     assert "kubectl -n shop get events --field-selector source=konductor-controller" in " ".join(done.err.split())
+
+
+@pytest.mark.parametrize(
+    "causes, options, note",
+    [
+        (5, (), ""),
+        (6, (), "1 more cause is not shown; -o wide shows all causes and remedies"),
+        (6, ("-o", "wide"), ""),
+        (53, (), "48 more causes are not shown; -o wide shows 50 causes with all their remedies"),
+        (53, ("-o", "wide"), "3 more causes are not shown; name a workload or a resource to see its causes"),
+    ],
+)
+def test_the_causes_that_are_left_out_are_counted(cli: Cli, causes, options, note) -> None:
+    with Konductor(cli.env["KONDUCTOR_REDIS_URL"], namespace=cli.env["KONDUCTOR_NAMESPACE"]) as k:
+        for number in range(causes):
+            k.barrier(f"b{number}").define(1)
+            k.barrier(f"b{number}").fail("broken")
+        document = k.stuck().to_dict()
+    lines = cli("explain", *options).out.splitlines()
+    assert [line for line in lines if "not shown" in line] == ([note] if note else [])
+    assert document.get("omittedCauses") == (3 if causes == 53 else None)
