@@ -56,6 +56,7 @@ nav:
   - Integrations:
       - docs/recipes/README.md
       - docs/recipes/helm-hooks.md
+      - docs/recipes/kustomize.md
       - docs/recipes/argo-cd.md
       - docs/recipes/argo-workflows.md
       - docs/recipes/airflow.md
