@@ -19,7 +19,10 @@ from konductor_core.errors import InvalidInput, NotShared, Unavailable
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-TEXT = """Coordinate Jobs and Pods: barriers, semaphores, leases and locks in Redis.
+TEXT = """Order Kubernetes Jobs and limit their concurrency.
+
+Pod annotations start one Job after another, or let Jobs take turns. koncli checks such manifests, explains why a pod
+waits, and uses the same semaphores, locks and barriers from scripts.
 
 Redis is that of --redis-url or KONDUCTOR_REDIS_URL, else that of the cluster to which kubectl connects.
 

@@ -1,4 +1,4 @@
-"""Coordination for Kubernetes Jobs and Pods over Redis: barriers, semaphores, locks, gates.
+"""Order Kubernetes Jobs and limit their concurrency: barriers, semaphores, locks and gates over Redis.
 
 from konductor_core import Konductor
 

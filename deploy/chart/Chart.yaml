@@ -1,6 +1,6 @@
 apiVersion: v2
 name: konductor
-description: Barriers, semaphores, leases and gates for Kubernetes Jobs and Pods, over Redis
+description: Order Kubernetes Jobs and limit their concurrency with pod annotations
 type: application
 # `make generate` writes both from pyproject.toml.
 version: 0.6.0

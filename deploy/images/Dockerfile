@@ -48,7 +48,7 @@ USER 65532:65532
 ENTRYPOINT ["koncli"]
 ARG VERSION REVISION SOURCE
 LABEL org.opencontainers.image.title="koncli" \
-      org.opencontainers.image.description="Barriers, semaphores, leases and gates for Kubernetes Jobs and Pods" \
+      org.opencontainers.image.description="Order Kubernetes Jobs and limit their concurrency" \
       org.opencontainers.image.version="${VERSION}" org.opencontainers.image.revision="${REVISION}" \
       org.opencontainers.image.source="${SOURCE}" org.opencontainers.image.licenses="Apache-2.0"
 
