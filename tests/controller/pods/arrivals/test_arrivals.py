@@ -197,16 +197,23 @@ async def test_an_arrival_that_cannot_count_is_reported_on_the_pod(any_server: S
         assert "sucess" in odd["message"]
 
 
+@pytest.mark.parametrize(
+    "barrier, message",
+    [
+        ("b", "barrier/b does not exist yet: apply its manifest, or correct the name"),
+        ("barrier/b", "write b in place of barrier/b, which is read as a key of a barrier named barrier"),
+    ],
+)
 async def test_a_barrier_that_does_not_exist_is_reported_on_the_pod(
-    any_server: Server, monkeypatch: pytest.MonkeyPatch
+    any_server: Server, monkeypatch: pytest.MonkeyPatch, barrier: str, message: str
 ) -> None:
     monkeypatch.setattr("konductor_core.controller.pods.arrivals.counting.RETRY", 0.1)
     async with Stage(any_server.url) as stage, stage.controller():
-        await pods.new(stage, "p", metadata=arriving())
+        await pods.new(stage, "p", metadata=arriving(barrier))
         await pods.end(stage, "p")
         await eventually(lambda: stage.api.events("p"), "the pod has an Event")
         (event,) = stage.api.events("p")
-        assert event["message"] == "barrier/b does not exist yet: apply its manifest, or correct the name"
+        assert event["message"] == message
 
 
 async def test_a_pod_that_is_no_member_of_its_wait_group_is_told_what_to_do(any_server: Server) -> None:
