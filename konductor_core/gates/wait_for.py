@@ -44,7 +44,7 @@ PASSED: Final = Fact("passed")
 """Stands for Jobs that a pod no longer needs. It meets the condition."""
 _LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
 """Stands for a Job without a success that was deleted just now. Else a pod would start before the Job's correction."""
-_CORRECT_JOB: Final = "apply a corrected Job, or roll out a release that waits for another Job"
+_CORRECT_JOB: Final = "apply a corrected Job in place of the deleted one"
 _REPEAT_JOB: Final = "apply the deleted Job again, and keep it for a ttlSecondsAfterFinished of at least 600"
 
 
