@@ -9,15 +9,18 @@ from konductor_core.values.kube_objects import KubePod
 from konductor_core.values.shapes import mapping
 from konductor_core.work.arrivals.attempts import Exit
 
-__all__ = ["crash_before_readiness", "works_towards_readiness"]
+__all__ = ["crash_before_readiness", "working_containers"]
 
 
 def crash_before_readiness(pod: KubePod) -> str:
-    """Describe a container that has crashed and is not ready. Return "" if there is none."""
-    sidecars = _sidecar_names(pod)
+    """Describe a container that has crashed and is not ready. Return "" if no crash counts."""
+    sidecars, working = _sidecar_names(pod), working_containers(pod)
     statuses = [*pod.app_statuses, *(status for status in pod.init_statuses if status["name"] in sidecars)]
     unready = [status for status in statuses if not status.get("ready")]
     for status in unready:
+        # It may crash only because another container has not migrated yet, and needs time for a retry after that.
+        if working - {status["name"]}:
+            continue
         present_end = mapping(status, "state").get("terminated")
         may_complete = status["name"] not in sidecars and pod.spec.get("restartPolicy", "Always") != "Always"
         if present_end and not present_end["exitCode"] and may_complete:
@@ -29,13 +32,13 @@ def crash_before_readiness(pod: KubePod) -> str:
     return ""
 
 
-def works_towards_readiness(pod: KubePod) -> bool:
-    """Return whether an ordinary init container or an unready app container runs, even if it has crashed before."""
+def working_containers(pod: KubePod) -> set[str]:
+    """Return the names of the ordinary init containers and unready app containers that run, also after a crash."""
     # A native sidecar runs for as long as its pod, so its run says nothing about progress.
     sidecars = _sidecar_names(pod)
     ordinary_init = [status for status in pod.init_statuses if status["name"] not in sidecars]
     unready_apps = [status for status in pod.app_statuses if not status.get("ready")]
-    return any("running" in mapping(status, "state") for status in (*ordinary_init, *unready_apps))
+    return {status["name"] for status in (*ordinary_init, *unready_apps) if "running" in mapping(status, "state")}
 
 
 def _sidecar_names(pod: KubePod) -> set[str]:

@@ -22,7 +22,7 @@ from konductor_core.values.origins import Origin, arrival_at
 from konductor_core.values.texts import shortened
 from konductor_core.work.arrivals.attempts import Attempt, Exit, coordination, exit_of, is_expiring, main_phase
 from konductor_core.work.conditions.revisions import RevisionRef, revision_of
-from konductor_core.work.lifecycle.crashes import crash_before_readiness, works_towards_readiness
+from konductor_core.work.lifecycle.crashes import crash_before_readiness, working_containers
 from konductor_core.work.lifecycle.progress import LeaseUse, lease_use, with_progress
 
 if TYPE_CHECKING:
@@ -61,6 +61,11 @@ class Containers(NamedTuple):
     """True once any container of the app has started."""
     works_towards_readiness: bool = False
     """True while a pod with `early-release: ready` runs a container that may be migrating, even if one is `stuck`."""
+
+    @property
+    def runs_again(self) -> bool:
+        """True if the container whose crash has made the pod `stuck` is in its next run."""
+        return self.stuck == CRASHING and self.works_towards_readiness
 
     @classmethod
     def of(cls, pod: KubePod, holding_init: str = "") -> Containers:
@@ -104,7 +109,7 @@ def _containers(pod: KubePod, use: LeaseUse) -> Containers:
         return containers
     if containers.has_begun and not containers.stuck and (crash := crash_before_readiness(pod)):
         containers = containers._replace(stuck=CRASHING, reason=crash)
-    return containers._replace(has_started=False, works_towards_readiness=works_towards_readiness(pod))
+    return containers._replace(has_started=False, works_towards_readiness=bool(working_containers(pod)))
 
 
 def _has_started(container: Json) -> bool:

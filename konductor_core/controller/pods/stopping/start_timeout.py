@@ -135,8 +135,7 @@ class StuckPods:
         obstacles = []
         for pod in [start.pod for start in self._stuck.get(namespace, {}).values() if start.pod.containers.stuck]:
             held = await self._held_by(pod, statuses)
-            # For an obstacle, `explain` would advise deleting the pod in the middle of its work.
-            if not pod.containers.works_towards_readiness:
+            if not pod.containers.runs_again:  # else `explain` would say that a migrating pod cannot start
                 obstacles.append((not held, Obstacle(pod.key.name, pod.containers.reason)))
             await self._limit_start(pod, held)
         return [obstacle for _, obstacle in sorted(obstacles)]
@@ -165,8 +164,9 @@ class StuckPods:
     async def _delete_stuck_pod(self, pod: Pod, message: str) -> None:
         if not pod.lease_use.awaits_readiness:
             await _delete(self._api, self._notices, pod, message)
+            return
         # The watch may lag behind the next run of a crashed container. If so, its event brings a new verdict.
-        elif await delete_unchanged_pod(self._api, pod):
+        if await delete_unchanged_pod(self._api, pod):
             await _tell(self._notices, pod, message)
 
 

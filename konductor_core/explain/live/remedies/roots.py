@@ -144,7 +144,9 @@ def _of_start(graph: WaitGraph, namespace: str, pod: str, behind: Iterable[Node]
         logs = kubectl(namespace, "logs", f"pod/{pod}")
         yield Remedy("read its log", logs and f"{logs} --all-containers --ignore-errors", "logs")
     if any(isinstance(node, Wait) and node.place for node in behind):
-        yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod))
+        # Such a pod holds its locks for its start, which one container may be busy with while another is stuck.
+        risk = "a migration that runs in the pod is cut off" if origin and origin.awaits_readiness else ""
+        yield Remedy("end the pod, which frees its permits", kubectl(namespace, "delete", "pod", pod), risk=risk)
     again = "replace its Job"
     if origin and origin.kind == "Pod" and origin.owners:  # a StatefulSet does not replace an unready pod
         again = "then delete the pod"

@@ -103,6 +103,17 @@ async def test_a_run_postpones_the_deletion_and_does_not_reset_the_clock(world, 
     assert world.deleted() == ["uid-a"]
 
 
+async def test_a_container_that_crashes_during_the_migration_of_another_has_the_whole_timeout_afterwards(world):
+    await leading(world)
+    await add_replicas(world, "a", "b")
+    for states, seconds in (("first-run backing-off", 300), ("ready backing-off", 55)):
+        world.change_pod("a", in_states(states))
+        await world.wait(seconds)
+    assert world.deleted() == []
+    await world.wait(10)
+    assert world.deleted() == ["uid-a"]
+
+
 async def test_a_run_that_the_watch_has_yet_to_show_is_not_cut_off(world):
     await leading(world)
     await add_replicas(world, "a", "b")
@@ -178,6 +189,7 @@ async def test_a_lock_that_only_passes_between_broken_pods_is_stalled(world, kin
         ("etl", "first-run", ["maxHold stops every holder that takes longer"]),
         ("warehouse", "first-run", ["and is not ready yet", "describe pod a"]),
         ("etl", "second-run", ["and is not ready yet", "it releases when its pod is ready"]),
+        ("etl", "first-run no-image", ["container app-1: ImagePullBackOff", "a migration that runs in the pod"]),
         ("etl", "backing-off", ["a cannot start: container app-0 exited with code 3", "logs pod/a"]),
     ],
 )
