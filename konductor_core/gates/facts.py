@@ -52,6 +52,8 @@ class Fact:
     conditions: Mapping[str, Fact] | None = None
     """Of a further kind: the state of each status condition, by its type in lower case."""
     is_deleting: bool = False
+    is_deleted: bool = False
+    """True for the outcome of a deleted Job that does not meet a condition, and only explains the wait."""
     run: str = ""
     """Of a Job: the run of its pods."""
     ended_ms: int = 0

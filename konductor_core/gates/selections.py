@@ -76,7 +76,7 @@ def lacking_jobs(condition: Condition, jobs: Mapping[str, Fact]) -> tuple[list[s
     """Return the names of the Jobs that can no longer meet a condition, and of those that may yet."""
     failed, unfinished = [], []
     for name, job in sorted(jobs.items()):
-        if job.remedy:  # it was deleted without the awaited end, so a user must act
+        if job.is_deleted:
             failed.append(name)
         elif job.is_deleting or not job.spent:
             unfinished.append(name)

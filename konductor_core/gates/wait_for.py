@@ -45,7 +45,7 @@ PASSED: Final = Fact("passed")
 _LINGERING: Final = Fact("Terminating", detail="a corrected Job may follow", is_unverified=True)
 """Stands for a Job without a success that was deleted just now. Else a pod would start before the Job's correction."""
 _CORRECT_JOB: Final = "apply a corrected Job in place of the deleted one"
-_REPEAT_JOB: Final = "apply the deleted Job again, and keep it for a ttlSecondsAfterFinished of at least 600"
+_REPEAT_JOB: Final = "apply the deleted Job again; if it has a ttlSecondsAfterFinished, make that at least 600"
 
 
 class Standing(NamedTuple):
@@ -232,13 +232,15 @@ def _explain_deleted_job(condition: Condition, job: KnownJob) -> Fact:
         if _lingers(job):
             return _LINGERING
         never = frozenset({condition.wanted})
-        return Fact("Deleted", never=never, detail="before a controller saw its end", remedy=_REPEAT_JOB)
+        return Fact(
+            "Deleted", never=never, detail="before a controller saw its end", remedy=_REPEAT_JOB, is_deleted=True
+        )
     # A superseded Job needs no repair, and an unverified Job may turn out to be superseded.
     if job.fact.is_superseded or job.fact.is_unverified:
         return job.fact
     # Neither does a Job that has not failed, if the pod would only have handled its failure.
     remedy = "" if condition.wanted == "Failed" else _CORRECT_JOB
-    return replace(job.fact, detail="and deleted since", remedy=remedy)
+    return replace(job.fact, detail="and deleted since", remedy=remedy, is_deleted=True)
 
 
 def _lingers(deleted: KnownJob) -> bool:
@@ -327,6 +329,6 @@ def _unmet_selector(
 def _word_of(job: Fact) -> str:
     if job.is_deleting:
         return "Terminating"
-    if job.remedy:  # the detail says that the Job was deleted
+    if job.is_deleted:
         return f"{job.word}, {job.detail}"
     return job.word
