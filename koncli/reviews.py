@@ -46,6 +46,8 @@ class Reviews:
     """The refusals and warnings, each with its place. The `known` texts are left out, because findings have them."""
 
     known: set[str]
+    is_whole: bool = False
+    """True if the manifests are a whole release."""
     refusals: list[Finding] = field(default_factory=list)
     doubts: list[Doubt] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
@@ -55,14 +57,18 @@ class Reviews:
         """Add the webhook's warnings, except what it finds in a `workload` alone. The whole check says that better."""
         texts = [warning.removeprefix("konductor: ") for warning in warnings]
         alone = check_alone(workload) if texts and workload else []
+        # A label that the workload lacks too stays a warning, because another webhook may give it to the pods.
+        own_labels = _labels_by_warning(part) if self.is_whole else {}
         for text in texts:
-            if text not in self.known and text not in alone:
+            if text in own_labels:
+                self.findings.append(_misplaced_label_finding(part, own_labels[text]))
+            elif text not in self.known and text not in alone:
                 self.doubts.append(Doubt(part, part.word_in(text), f"{part.id}: {text}"))
 
 
 def reviews_of(parts: Sequence[Part], pipeline: Pipeline) -> Reviews:
     """Review documents in their order, as a webhook with the default settings would."""
-    reviews = Reviews({text for *_, text in pipeline.typos})
+    reviews = Reviews({text for *_, text in pipeline.typos}, is_whole=pipeline.is_whole)
     gates: dict[ObjectRef, list[ObjectRef]] = {}
     defaults = _defaults(pipeline)
     namespaces = {id(part): ref.namespace for ref, part in pipeline.definitions}
@@ -76,10 +82,7 @@ def reviews_of(parts: Sequence[Part], pipeline: Pipeline) -> Reviews:
         if refusal := _refused_name(part) or verdict.refusal:
             reviews.refusals.append(finding(place, (part.word_in(refusal),), f"a cluster refuses {part.id}: {refusal}"))
         elif _is_reviewed(part):
-            warnings = [warning.removeprefix("konductor: ") for warning in verdict.warnings]
-            if pipeline.is_whole:
-                warnings = _find_misplaced_labels(reviews, place, warnings)
-            reviews.warn(place, warnings, part.body if templates else None)
+            reviews.warn(place, verdict.warnings, part.body if templates else None)
         else:
             reviews.warn(place, verdict.warnings)
             for template in templates:
@@ -92,22 +95,19 @@ def reviews_of(parts: Sequence[Part], pipeline: Pipeline) -> Reviews:
     return reviews
 
 
-def _find_misplaced_labels(reviews: Reviews, part: Part, warnings: list[str]) -> list[str]:
-    """Make a finding of each label that the pods need, and that only their workload has. Return the other warnings.
+def _labels_by_warning(part: Part) -> dict[str, str]:
+    """Return the labels of a workload, each by the warning that the webhook gives if only its pod template lacks it."""
+    owners = part.body, mapping_in(part.spec, "jobTemplate")
+    labels = [label for owner in owners for label in mapping_in(mapping_in(owner, "metadata"), "labels")]
+    return {missing_value_warning(f"label {label}"): label for label in labels}
 
-    A label that the workload lacks too stays a warning, because another webhook may give it to the pods.
-    """
-    remaining = list(warnings)
-    for label in mapping_in(mapping_in(part.body, "metadata"), "labels"):
-        warning = missing_value_warning(f"label {label}")
-        if warning in remaining:
-            remaining.remove(warning)
-            text = (
-                f"{part.id} has the label {label}, but its pod template does not, so every pod is refused: add the "
-                "label to the pod template, or replace the variable"
-            )
-            reviews.findings.append(finding(part, (f"$(label:{label})",), text))
-    return remaining
+
+def _misplaced_label_finding(part: Part, label: str) -> Finding:
+    text = (
+        f"{part.id} has the label {label}, but its pod template does not, so every pod is refused: add the label to "
+        "the pod template, or replace the variable"
+    )
+    return finding(part, (f"$(label:{label})",), text)
 
 
 def _defaults(pipeline: Pipeline) -> dict[str, Defaults]:

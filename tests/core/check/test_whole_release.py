@@ -185,6 +185,11 @@ def labelled(document, **labels):
     return document | {"metadata": document["metadata"] | {"labels": labels}}
 
 
+def with_job_labels(document, **labels):
+    document["spec"]["jobTemplate"]["metadata"] = {"labels": labels}
+    return document
+
+
 BY_VERSION = "job[app=migrate,version=$(label:version)]"
 
 
@@ -195,6 +200,8 @@ BY_VERSION = "job[app=migrate,version=$(label:version)]"
         (labelled(web(BY_VERSION) | {"kind": "StatefulSet"}, version="2"), True),
         (labelled(job("load", run="$(label:version)"), version="2"), True),
         (labelled(cron_job("load", run="$(label:version)"), version="2"), True),
+        (labelled(web(BY_VERSION) | {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}, version="2"), True),
+        (with_job_labels(cron_job("load", run="$(label:version)"), version="2"), True),
         (web(BY_VERSION), False),
         (labelled(web(BY_VERSION), other="2"), False),
         (labelled(web("job/migrate-$(annotation:version)"), version="2"), False),
