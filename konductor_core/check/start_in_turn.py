@@ -11,6 +11,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.check.findings import finding
+from konductor_core.check.parts import mapping_in, whole_in
 from konductor_core.check.reach import capacity, share
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import Kind
@@ -75,7 +76,7 @@ def _rivals_by_app_and_lock(search: Search) -> dict[tuple[int, ObjectRef], list[
 
 
 def _awaited_apps(search: Search, waiter: Workload) -> dict[int, ObjectRef]:
-    """Return the number of each app that a workload waits for, directly or not, with the name in its `wait-for`.
+    """Return the number of each app that a workload waits for, also through other apps, with the awaited name.
 
     An awaited Job is left out, because it has ended and needs no lock again.
     """
@@ -109,9 +110,23 @@ def _can_lock_out(pipeline: Pipeline, rivals: Sequence[_Rival], app: Workload, l
         return lock.kind == Kind.RWMUTEX and has_writer
     asked_by_namespace: defaultdict[str, int] = defaultdict(int)
     for rival in rivals:
-        asked_by_namespace[rival.workload.ref.namespace] += rival.workload.at_once * rival.permits
+        asked_by_namespace[rival.workload.ref.namespace] += _starting_pods(pipeline, rival.workload) * rival.permits
     namespace_limit = share(pipeline, lock)
     if asked_by_namespace[app.ref.namespace] + needed > namespace_limit:
         return True
     taken = sum(min(asked, namespace_limit) for asked in asked_by_namespace.values())
     return taken + needed > capacity(pipeline, lock)
+
+
+def _starting_pods(pipeline: Pipeline, workload: Workload) -> int:
+    """Return how many pods of a workload can ask for a lock at the same time. An autoscaler may raise that number."""
+    is_ordered = workload.ref.kind == "StatefulSet" and workload.part.spec.get("podManagementPolicy") != "Parallel"
+    if is_ordered:
+        return workload.at_once
+    for ref, part in pipeline.definitions:
+        if ref.kind != "HorizontalPodAutoscaler":
+            continue
+        target = mapping_in(part.spec, "scaleTargetRef")
+        if ref._replace(kind=target.get("kind", ""), name=target.get("name", "")) == workload.ref:
+            return max(workload.at_once, whole_in(part.spec, "maxReplicas", 0))
+    return workload.at_once

@@ -29,6 +29,11 @@ def migrating(name, **annotations):
     return made
 
 
+def autoscaler(name, most):
+    spec = {"scaleTargetRef": {"kind": "Deployment", "name": name}, "maxReplicas": most}
+    return {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": name}, "spec": spec}
+
+
 def reports(workloads):
     documents = [*LOCKS, service("api"), service("gateway"), *workloads]
     return report_of(documents, is_whole=True), report_of(documents)
@@ -45,6 +50,7 @@ def reports(workloads):
         [in_turn("web", acquire_mutex="apps/a", **NEEDS_API), in_turn("api", acquire_mutex="apps/a")],
         [in_turn("web", 3, **SEMAPHORE, **NEEDS_API), in_turn("api", **SEMAPHORE)],
         [in_turn("web", 2, **SEMAPHORE, **NEEDS_API), in_turn("api", acquire_semaphore="starts=2")],
+        [in_turn("web", **SEMAPHORE, **NEEDS_API), autoscaler("web", 3), in_turn("api", **SEMAPHORE)],
         [in_turn("web", kind="DaemonSet", **SEMAPHORE, **NEEDS_API), in_turn("api", **SEMAPHORE)],
         [in_turn("web", acquire_rwmutex="tables=read", **NEEDS_API), in_turn("api", acquire_rwmutex="tables=write")],
         [in_turn("web", acquire_rwmutex="tables=write", **NEEDS_API), in_turn("api", acquire_rwmutex="tables=read")],
@@ -73,6 +79,8 @@ def test_the_permits_of_all_apps_that_need_one_app_add_up():
         [in_turn("web", acquire_mutex="apps/web", **NEEDS_API), in_turn("api", acquire_mutex="apps/api")],
         [in_turn("web", 0, **MUTEX, **NEEDS_API), in_turn("api", **MUTEX)],
         [in_turn("web", 2, **SEMAPHORE, **NEEDS_API), in_turn("api", 5, **SEMAPHORE)],
+        [in_turn("web", **SEMAPHORE, **NEEDS_API), autoscaler("web", 2), in_turn("api", **SEMAPHORE)],
+        [in_turn("web", **SEMAPHORE, **NEEDS_API), autoscaler("api", 9), in_turn("api", **SEMAPHORE)],
         [in_turn("web", 5, "StatefulSet", **SEMAPHORE, **NEEDS_API), in_turn("api", **SEMAPHORE)],
         [in_turn("web", 5, acquire_semaphore="rate", **NEEDS_API), in_turn("api", acquire_semaphore="rate")],
         [
