@@ -422,6 +422,7 @@ def test_a_refusal_ends_the_wait_with_the_reason(code: str, error: type[Exceptio
     stage = waiting()
     stage.answer("look")
     queued(stage, code=code)
+    cancelled(stage, "cancelled")  # that wakes the holder's other requests, which wait behind this one
     assert isinstance(stage.error, error)
     assert words in str(stage.error)
 
@@ -430,6 +431,7 @@ def test_a_refused_try_has_a_remedy_for_callers_of_the_library() -> None:
     stage = waiting()
     stage.answer("look")
     queued(stage, code="refused")
+    cancelled(stage, "cancelled")
     assert isinstance(stage.error, WouldBlock)
     assert stage.error.hint == "wait with a timeout above 0"
 

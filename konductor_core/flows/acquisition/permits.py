@@ -333,14 +333,17 @@ def _queue(request: AcquireRequest, mode: str, reply: Reply, deadline: WaitDeadl
         now = yield Clock()
         yield Sleep(min(reply.next_change_ms / 1000, deadline.left(now)))
         return NO_MESSAGE
-    request.is_waiting = reply.code == Code.QUEUED or (reply.code == Code.ABSENT and mode == "wait")
+    is_queued = reply.code == Code.QUEUED or (reply.code == Code.ABSENT and mode == "wait")
+    if not is_queued:
+        # `is_waiting` stays as it is. A request that has waited must be cancelled, which wakes the other requests of
+        # its holder that wait behind it.
+        raise refusal(request, reply)
+    request.is_waiting = True
     if reply.code == Code.QUEUED:
         yield from deadline.report(reply.describe())
-    elif reply.code == Code.ABSENT and mode == "wait":
+    else:
         next_change_ms = yield from deadline.report_missing(request.named(reply.object))
         reply = reply._replace(next_change_ms=next_change_ms)
-    else:
-        raise refusal(request, reply)
     return (yield from _block(request, reply, deadline))
 
 
