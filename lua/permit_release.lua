@@ -1,5 +1,6 @@
 -- Releases a holder's permits and grants them to the next waiters. With a member, only if no other member is left.
 -- With the scope `client`, all acquires of that member's client leave. The history gets the result of the work.
+-- With the scope `unjoined`, the call is `refused` if any other request has joined the lease since its grant.
 -- KEY: object
 -- ARGV: request holder token event detail member? scope? result? exit_code?
 -- REPLY: code next_change_ms client?
@@ -71,6 +72,13 @@ local function kept_by(object, holder, token, member)
   return client and lease.adopted and 'adopted' or client
 end
 
+-- True if the lease with a token has been joined. A late retry must then spare a member without the ID of an acquire,
+-- because the later request may be that same member.
+local function was_joined(object, holder, token)
+  local lease = membership.read(object, holder)
+  return lease and lease.token == token and (lease.request == '' or not lease.only_member)
+end
+
 operation('permit_release', FREES, function()
   local request, holder, token, event, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
   local member = ARGV[6] ~= '' and ARGV[6] or nil
@@ -79,7 +87,9 @@ operation('permit_release', FREES, function()
     return {COUNTED, -1} -- a start is not held, and stays one
   end
   -- A retry must not free a lease that the holder got since.
-  local code = recall(object, request) or free(object, request, holder, token, event, detail, member)
+  local code = recall(object, request)
+    or ARGV[7] == 'unjoined' and was_joined(object, holder, token) and REFUSED
+    or free(object, request, holder, token, event, detail, member)
     or explain(object, request, holder, member)
   local other = code == RELEASED and member and kept_by(object, holder, token, member) or nil
   if object.waiters > 0 then

@@ -11,7 +11,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, overload
 
 from konductor_core.errors import LeaseLost
 from konductor_core.flows.acquisition.leases import ENDED, expiry_reason
+from konductor_core.flows.acquisition.permits import released
 from konductor_core.flows.acquisition.refusals import exceeded
+from konductor_core.flows.acquisition.release_retries import ReleaseRetry, is_worth_retrying
 from konductor_core.handles import habits
 from konductor_core.handles.caller import lease_ttl_ms
 from konductor_core.values import process
@@ -20,8 +22,10 @@ from konductor_core.values.durations import about
 from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
+    from konductor_core.errors import KonductorError
     from konductor_core.flows.acquisition.permits import LeaseState, Released
-    from konductor_core.handles.shares import Shares
+    from konductor_core.flows.protocol.steps import Answer, Flow
+    from konductor_core.handles.shares import Share, Shares
     from konductor_core.values.durations import Duration
 
 __all__ = ["Holding", "Holdings", "Limited"]
@@ -67,6 +71,10 @@ class Holding:
     _released = False
     _released_early = False
     """True if the caller has released it before the end of its block, which then has nothing to do."""
+    _retry: ReleaseRetry | None = None
+    """The retry of its release, once Redis has left that unanswered."""
+    _is_ended_by_retry = False
+    """True if a retry may end it at any moment: its own, or that of another acquire of its client."""
 
     @property
     def ref(self) -> str:
@@ -188,14 +196,54 @@ class Holding:
                 "%s was acquired again within its block, and stays held after the block: use a second block", self.ref
             )
 
-    def _noted(self, released: Released) -> Released:
+    def _noted(self, outcome: Released) -> Released:
         """Note the answer to a release, and return it."""
         self._unlist()
-        if released.was_lost:
+        if outcome.was_lost:
             self._hold.deadline = -inf
         else:
             self._released = self._released_early = True
-        return released
+        return outcome
+
+    def _retry_release(self, error: KonductorError, covered: Sequence[Share] = (), request: str = "") -> None:
+        """Go on in the background with a release that has failed with `error`.
+
+        `covered` are the acquires of its client that the call was meant to end too, as they were when it began.
+        `request` is the ID of the call.
+        """
+        hold = self._hold
+        # Only a client's own acquires have `sharing`. An adopted lease is released by name, and a pod's lease is the
+        # same member at each acquire. For both, a retry could end a later acquire.
+        is_own_acquire = hold.sharing is not None and not hold.is_start
+        if self._retry or self._released or not is_own_acquire or not is_worth_retrying(error):
+            return
+        others = [lease for lease in covered if lease is not self and not lease._released]  # noqa: SLF001 - our own
+        self._is_ended_by_retry = True
+        for lease in others:
+            lease._is_ended_by_retry = True  # noqa: SLF001 - our own
+        self._retry = ReleaseRetry(hold, [lease._hold for lease in others], request, boottime())  # noqa: SLF001 - our own
+        self._run_in_background(self._retry.persist(), self._note_late_answer)
+
+    def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
+        raise NotImplementedError
+
+    def _note_late_answer(self, answer: Answer | None) -> None:
+        """Note the result of the retry.
+
+        The handle still lists the lease: a program that repeats its `release()` means this lease, not an earlier one.
+        """
+        if answer is None:
+            return
+        if released(answer).was_lost:
+            self._hold.deadline = -inf
+        else:
+            self._released = True
+
+    def _check_renewable(self) -> None:
+        """Raise `NotHolder` in another process, and `LeaseLost` if a retry may end the lease just after a renewal."""
+        self._hold.check_process()
+        if self._is_ended_by_retry:
+            raise LeaseLost(f"{self.ref} cannot be renewed after its release", hint="acquire it again")
 
     if not TYPE_CHECKING:  # a type checker would accept any attribute
 

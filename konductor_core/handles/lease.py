@@ -23,12 +23,14 @@ from konductor_core.handles.holding import Holding, Limited
 from konductor_core.settings.callers import current_thread_or_task
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import tolerate
+from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
     from types import TracebackType
 
     from konductor_core.drivers._sync.driver import Driver
     from konductor_core.flows.acquisition.permits import LeaseState, Released
+    from konductor_core.flows.protocol.steps import Answer, Flow
     from konductor_core.values.durations import Duration
 
 __all__ = [
@@ -169,7 +171,7 @@ class Lease(Holding):
 
         A renewal in the background goes on afterwards, also when this one is interrupted.
         """
-        self._hold.check_process()
+        self._check_renewable()
         ttl_ms = self._new_ttl_ms(ttl)
         with self.__dict__.setdefault("_lock", threading.RLock()):  # a signal handler may renew during a renewal
             try:
@@ -194,31 +196,51 @@ class Lease(Holding):
         """Stop renewing and release the lease, also if a signal interrupts this. Doing it twice does no harm.
 
         Under a named holder, this ends all acquires of its client, and sets `lost` on the others. Returns `left` if
-        another client keeps the lease.
+        another client keeps the lease. If Redis does not answer, this raises `Unavailable`, and the release goes on in
+        the background until Redis answers, the lease expires or the client is closed.
         """
-        return self._release(whole_client=not self._released)  # later acquires are not this lease's to end
+        # Acquires that came after an earlier release are not this lease's to end.
+        return self._release(whole_client=not self._released and not self._retry)
 
     def _release(self, *, whole_client: bool) -> Released:
         hold = self._hold
         self._give_up()
-        if whole_client and self._shares:
-            self._shares.end(hold.token)
-        call = permits.leave_call(hold, self.limit, whole_client=whole_client)
-        if sent := hold.take_confirmation():
-            answer = self._driver.run(permits.call_after(sent, call))
-        else:
-            answer = self._driver.call(call)
-        if whole_client and self._shares:
-            self._shares.end(hold.token)
+        # If the program repeats a release that has failed, the retry may have ended the lease. That is no loss.
+        answer = self._driver.run(self._retry.attempt(self.limit)) if self._retry else None
+        if answer is None:
+            answer = self._leave(whole_client=whole_client)
         outcome = self._noted(permits.released(answer))
         if len(answer.reply) > 2:
             return self._driver.run(permits.release_others(hold, answer.reply[2], self.limit))
         return outcome
 
+    def _leave(self, *, whole_client: bool) -> Answer:
+        """Make the call that ends this acquire, or all of its client. Start the retry if the call gets no answer."""
+        hold, request = self._hold, new_request_id()
+        shares = self._shares if whole_client else None
+        covered = shares.end(hold.token) if shares else ()
+        call = permits.leave_call(hold, self.limit, "client" if whole_client else "", request)
+        try:
+            if sent := hold.take_confirmation():
+                answer = self._driver.run(permits.call_after(sent, call))
+            else:
+                answer = self._driver.call(call)
+        except Unavailable as error:
+            self._retry_release(error, covered, request)
+            if shares:
+                shares.end_in_doubt(hold.token)
+            raise
+        if shares:
+            shares.end(hold.token)
+        return answer
+
+    def _run_in_background(self, flow: Flow[Answer | None], done: Callable[[Answer | None], object]) -> None:
+        Watch(self._driver, flow, done, Flag()).start()
+
     def _end_block(self) -> None:
         """End a block of the library itself, unless that has been done: a signal's exception can skip `__exit__`."""
         if not self._is_given_up:
-            with suppress(KonductorError):  # the TTL frees the permits
+            with suppress(KonductorError):  # the release goes on in the background
                 self.__exit__(*sys.exc_info())
 
     def _give_up(self) -> None:
@@ -285,7 +307,7 @@ class Lease(Holding):
         except Unavailable:
             if kind is None:
                 raise
-            return  # the block's own error matters more, and the TTL frees the permits
+            return  # the block's own error matters more, and the release goes on in the background
         if kind is None:
             self._check_outcome(was_lost=lost)
 
@@ -396,7 +418,7 @@ class Guarded:
                 lease.__exit__(kind, *error)
         finally:
             for other in self._blocks.end(lease):
-                with suppress(KonductorError):  # its block has ended before; the TTL frees it
+                with suppress(KonductorError):  # its block has ended before; the release is retried
                     other.__exit__(None, None, None)
 
 

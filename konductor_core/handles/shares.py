@@ -17,28 +17,35 @@ from konductor_core.values.clock import boottime
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from konductor_core.flows.acquisition.permits import LeaseState
     from konductor_core.storage.keys import ObjectKeys
 
-__all__ = ["Shares", "shares_of"]
+__all__ = ["Share", "Shares", "shares_of"]
 
 REASON: Final = "its client has released the lease of their common holder"
 
 
-class _Share(Protocol):
-    """What this module needs of a lease."""
+class Share(Protocol):
+    """What a release needs of the other leases that it ends."""
 
+    _hold: LeaseState
     _shares: Shares | None
     _taker: object
     _is_given_up: bool
+    _is_ended_by_retry: bool
+    _released: bool
 
     @property
-    def token(self) -> int: ...
+    def token(self) -> int:
+        """The fencing token."""
 
     @property
-    def expires_in(self) -> float: ...
+    def expires_in(self) -> float:
+        """Seconds until the lease may expire; 0 once it is released or lost."""
 
     @property
-    def is_start(self) -> bool: ...
+    def is_start(self) -> bool:
+        """True if it only counts in the window of a semaphore."""
 
     def _lose_from_any_thread(self, reason: str) -> None: ...
 
@@ -48,11 +55,11 @@ class Shares:
 
     def __init__(self, keys: ObjectKeys, holder: str) -> None:
         self._keys, self._holder = keys, holder
-        self._leases: set[weakref.ref[_Share]] = set()
+        self._leases: set[weakref.ref[Share]] = set()
         self._last_release = (0, -inf)
         """Its token, and its moment by the boot clock."""
 
-    def join(self, lease: _Share, asked_at: float) -> None:
+    def join(self, lease: Share, asked_at: float) -> None:
         """Note a new lease. It is lost already if a release has overtaken the reply to its request."""
         if lease.is_start:
             return
@@ -67,19 +74,32 @@ class Shares:
         """The greatest token of the leases; 0 without any."""
         return max((lease.token for lease in self._known()), default=0)
 
-    def end(self, token: int, *, spared: object = None) -> None:
+    def with_token(self, token: int) -> list[Share]:
+        """Return the leases with a token."""
+        return [lease for lease in self._known() if lease.token == token]
+
+    def end(self, token: int, *, spared: object = None) -> list[Share]:
         """Set `lost` on the leases with a token, except those of the thread or task `spared`.
 
         Call it before a release, which may grant the lock to a rival, and after it, for those that joined meanwhile.
+        Returns all leases with that token.
         """
         self._last_release = max(self._last_release, (token, boottime()))
-        ended = [lease for lease in self._known() if lease.token == token]
+        ended = self.with_token(token)
         self._tell(lease for lease in ended if lease._taker is not spared)  # noqa: SLF001 - our own
+        return ended
 
-    def _known(self) -> list[_Share]:
+    def end_in_doubt(self, token: int) -> None:
+        """Set `lost` on the leases with a token after a release without an answer, which may have ended them.
+
+        Requests that still wait for Redis are spared: most are granted long after the release has given up.
+        """
+        self._tell(self.with_token(token))
+
+    def _known(self) -> list[Share]:
         return [lease for reference in list(self._leases) if (lease := reference())]
 
-    def _tell(self, leases: Iterable[_Share]) -> None:
+    def _tell(self, leases: Iterable[Share]) -> None:
         """Set `lost` on the leases that are still in use, and warn once."""
         in_use = [lease for lease in leases if lease.expires_in and not lease._is_given_up]  # noqa: SLF001 - our own
         for lease in in_use:

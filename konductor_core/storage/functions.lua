@@ -1,5 +1,5 @@
-#!lua name=konductor_44542f3439
-local LIBRARY = 'konductor_44542f3439'
+#!lua name=konductor_fe2e3b4779
+local LIBRARY = 'konductor_fe2e3b4779'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4651,7 +4651,7 @@ local function acquire_shortcut(meta, args)
 end
 local function release_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  if not prefix or #args < 5 or #args > 7 then -- further arguments are a result
+  if not prefix or #args < 5 or #args > 7 or args[7] == 'unjoined' then -- further arguments are a result
     return nil
   end
   local m = read_for_release(meta)
@@ -4740,6 +4740,10 @@ local function kept_by(object, holder, token, member)
   local client = membership.any_client(lease)
   return client and lease.adopted and 'adopted' or client
 end
+local function was_joined(object, holder, token)
+  local lease = membership.read(object, holder)
+  return lease and lease.token == token and (lease.request == '' or not lease.only_member)
+end
 operation('permit_release', FREES, function()
   local request, holder, token, event, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
   local member = ARGV[6] ~= '' and ARGV[6] or nil
@@ -4747,7 +4751,9 @@ operation('permit_release', FREES, function()
   if object.window then
     return {'counted', -1} -- a start is not held, and stays one
   end
-  local code = recall(object, request) or free(object, request, holder, token, event, detail, member)
+  local code = recall(object, request)
+    or ARGV[7] == 'unjoined' and was_joined(object, holder, token) and 'refused'
+    or free(object, request, holder, token, event, detail, member)
     or explain(object, request, holder, member)
   local other = code == 'released' and member and kept_by(object, holder, token, member) or nil
   if object.waiters > 0 then
@@ -6024,7 +6030,7 @@ function lost_leases.bring_back(object, lease)
   if lease.permits ~= '1' then
     set_permits(object, lease.holder, tonumber(lease.permits), 1)
   end
-  local fields = {request = '', shared = lease.left and '1'}
+  local fields = {request = 'restored', shared = lease.left and '1'}
   for _, field in ipairs(FIELDS.holder) do
     fields[field] = lease[field]
   end

@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_44542f3439"
+NAME: Final = "konductor_fe2e3b4779"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AlreadyDone, LeaseLost
+from konductor_core.flows.acquisition.release_retries import ReleaseRetry
 from konductor_core.flows.maintenance import restore as recovery
 from konductor_core.flows.maintenance.restore import RecoveredState
 from konductor_core.models import BarrierSpec, GateStatus, SemaphoreSpec
@@ -15,7 +16,7 @@ from konductor_core.storage.reply_codes import Code
 from konductor_core.values.identity import Kind
 from tests.scripts.restoring import OWNER, remains, restore
 from tests.support.looking import look
-from tests.support.servers import until
+from tests.support.servers import PATIENCE, until
 
 if TYPE_CHECKING:
     from tests.scripts.bench import Bench
@@ -47,6 +48,16 @@ def test_holders_go_on_with_their_leases_under_the_same_tokens(bench: Bench) -> 
     two.release()
     one.release()
     assert sem.status().in_use == 0
+
+
+def test_the_retry_of_a_release_ends_a_lease_that_has_come_back(bench: Bench) -> None:
+    sem = bench.semaphore(5, ttl="30s")
+    retry = ReleaseRetry(sem.acquire(timeout=0)._hold, [], "", now=0.0)
+    before = sem.status()
+    bench.client.flushall()
+    restore(bench, before.spec, remains(before))
+    assert bench.k.driver.run(retry.attempt(PATIENCE))
+    assert bench.holders() == {}
 
 
 def test_a_lease_comes_back_for_one_whole_ttl_of_its_own(bench: Bench) -> None:

@@ -10,6 +10,7 @@ from redis.exceptions import MovedError, RedisError, ResponseError
 from konductor_core.drivers._async.pool import AsyncConnectionPool
 from konductor_core.drivers._async.sentinels import AsyncSentinels
 from konductor_core.drivers._async.server import AsyncServer
+from konductor_core.drivers.tasks.runtime import AsyncBackground
 from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
@@ -26,6 +27,8 @@ class AsyncSingle:
     def __init__(self, deployment: Deployment) -> None:
         self._server = AsyncServer(AsyncConnectionPool(deployment.options, deployment.target(AsyncSentinels)))
         self._reloader = deployment.reloader(AsyncSentinels)
+        self.background = AsyncBackground()
+        """Flows that outlast their callers, and end when the connections are closed."""
 
     @property
     def patience(self) -> float:
@@ -54,6 +57,7 @@ class AsyncSingle:
     async def close(self) -> None:
         """Close all connections for good."""
         await self._server.close()
+        await self.background.ended()
 
 
 class AsyncCluster:
@@ -64,6 +68,8 @@ class AsyncCluster:
     def __init__(self, deployment: Deployment) -> None:
         options, seeds = deployment.options, deployment.url.hosts
         self._map = SlotMap(seeds, lambda address: AsyncServer(AsyncConnectionPool(options, address)), options.remap)
+        self.background = AsyncBackground()
+        """Flows that outlast their callers, and end when the connections are closed."""
 
     async def owner(self, key: str, until: float = inf) -> AsyncServer:
         """Return the server that has a key. Raises `RedisError`."""
@@ -89,6 +95,7 @@ class AsyncCluster:
         """Close all connections for good."""
         for server in self._map.close():
             await server.close()
+        await self.background.ended()
 
     async def _learn(self, until: float) -> None:
         """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""

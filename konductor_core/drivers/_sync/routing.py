@@ -11,6 +11,7 @@ from redis.exceptions import MovedError, RedisError, ResponseError
 from konductor_core.drivers._sync.pool import ConnectionPool
 from konductor_core.drivers._sync.sentinels import Sentinels
 from konductor_core.drivers._sync.server import Server
+from konductor_core.drivers.threads.runtime import Background
 from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption
@@ -27,6 +28,8 @@ class Single:
     def __init__(self, deployment: Deployment) -> None:
         self._server = Server(ConnectionPool(deployment.options, deployment.target(Sentinels)))
         self._reloader = deployment.reloader(Sentinels)
+        self.background = Background()
+        """Flows that outlast their callers, and end when the connections are closed."""
 
     @property
     def patience(self) -> float:
@@ -55,6 +58,7 @@ class Single:
     def close(self) -> None:
         """Close all connections for good."""
         self._server.close()
+        self.background.ended()
 
 
 class Cluster:
@@ -65,6 +69,8 @@ class Cluster:
     def __init__(self, deployment: Deployment) -> None:
         options, seeds = deployment.options, deployment.url.hosts
         self._map = SlotMap(seeds, lambda address: Server(ConnectionPool(options, address)), options.remap)
+        self.background = Background()
+        """Flows that outlast their callers, and end when the connections are closed."""
 
     def owner(self, key: str, until: float = inf) -> Server:
         """Return the server that has a key. Raises `RedisError`."""
@@ -90,6 +96,7 @@ class Cluster:
         """Close all connections for good."""
         for server in self._map.close():
             server.close()
+        self.background.ended()
 
     def _learn(self, until: float) -> None:
         """Ask one server after the other for the map, each for half of the time left. Raises the last one's error."""

@@ -496,15 +496,20 @@ def release_call(
     return Call(RELEASE, keys.meta, arguments, BEHIND_SENTINELS, seconds)
 
 
-def leave_call(lease: LeaseState, seconds: float, *, whole_client: bool) -> Call:
-    """Return the call by which a member leaves its lease, or with `whole_client` all of its client."""
-    arguments: tuple[str | int, ...] = (new_request_id(), lease.holder, lease.token, "released", "")
+def leave_call(lease: LeaseState, seconds: float, scope: str, request: str) -> Call:
+    """Return the call by which a member leaves its lease. `request` is the ID of the call.
+
+    With the `scope` "client", all acquires of its client leave. With "unjoined", the member leaves only if no other
+    request has joined the lease. An empty scope means just the member.
+    """
+    arguments: tuple[str | int, ...] = (request, lease.holder, lease.token, "released", "")
     if result := lease.result:
         exit_code = "" if result.exit_code is None else result.exit_code
-        arguments += (lease.member or "", "client" if whole_client else "", result.state, exit_code)
+        arguments += (lease.member or "", scope, result.state, exit_code)
     elif lease.member:
         # A member without the ID of an acquire is its whole client anyway, and each argument takes time.
-        arguments += (lease.member, "client") if whole_client and "/" in lease.member else (lease.member,)
+        needs_scope = "/" in lease.member if scope == "client" else scope
+        arguments += (lease.member, scope) if needs_scope else (lease.member,)
     return Call(RELEASE, lease.keys.meta, arguments, BEHIND_SENTINELS, seconds)
 
 

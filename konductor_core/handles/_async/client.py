@@ -239,7 +239,7 @@ class AsyncKonductor:
         return overview(await self.driver.run(flows.scenes.read_with_hosts(self.namespace)))
 
     async def close(self) -> None:
-        """Close all connections. Leases are not renewed any more."""
+        """Close all connections. Leases are not renewed any more, and failed releases are not retried."""
         await self.driver.close()
 
     async def __aenter__(self) -> Self:

@@ -239,7 +239,7 @@ class Konductor:
         return overview(self.driver.run(flows.scenes.read_with_hosts(self.namespace)))
 
     def close(self) -> None:
-        """Close all connections. Leases are not renewed any more."""
+        """Close all connections. Leases are not renewed any more, and failed releases are not retried."""
         self.driver.close()
 
     def __enter__(self) -> Self:

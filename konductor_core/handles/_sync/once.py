@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from konductor_core import flows
-from konductor_core.errors import AlreadyDone, KonductorError
+from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, Unavailable
 from konductor_core.handles._sync.locks import LockHandle
 from konductor_core.handles.lease import Lease, check_callback, even_if_interrupted
 from konductor_core.values.durations import timeout_ms
@@ -33,6 +33,9 @@ T = TypeVar("T")
 class Run(Lease):
     """The lease under which a Once runs. A block completes the run at its end, or fails it with the block's error."""
 
+    _has_succeeded = False
+    """True once `complete` was called. The program may repeat that call until the lease expires."""
+
     @even_if_interrupted
     def complete(self, result: str = "") -> Completed:
         """Stop renewing and mark the Once as done, also if this is interrupted.
@@ -41,6 +44,7 @@ class Run(Lease):
         """
         check_text(result, "result")
         self._give_up()
+        self._has_succeeded = True
         hold = self._hold
         done = self._driver.run(flows.onces.complete(hold.keys, hold.holder, hold.token, result, seconds=self.limit))
         self._released = True
@@ -51,11 +55,23 @@ class Run(Lease):
     def fail(self, reason: str = "") -> None:
         """Stop renewing and let another holder run it, also if this is interrupted.
 
-        Raises `LeaseLost`, `AlreadyDone`, and `InvalidInput` for a reason of more than 1,000 characters.
+        Raises `LeaseLost`, `AlreadyDone`, and `InvalidInput` for a reason of more than 1,000 characters. After
+        `Unavailable`, the lease is released in the background, but the failure is not recorded.
         """
         check_text(reason, "reason")
         self._give_up()
-        self._driver.run(flows.onces.fail(self._hold.keys, self.holder, self.token, reason, seconds=self.limit))
+        flow = flows.onces.fail(self._hold.keys, self.holder, self.token, reason, seconds=self.limit)
+        try:
+            self._driver.run(flow)
+        except Unavailable as error:
+            # To repeat this call would also end a later run under the same holder, which has the same token.
+            if not self._has_succeeded:  # a release would let another holder do the finished work again
+                self._retry_release(error)
+            raise
+        except LeaseLost:
+            # If the program repeats the call, the retry may have ended the run. That is no loss.
+            if not self._retry or (self.release()).was_lost:
+                raise
         self._released = True
         self._unlist()
 
@@ -66,7 +82,7 @@ class Run(Lease):
         if kind is None:
             self.complete()
             return
-        with suppress(KonductorError):  # the error of the block matters more, and the TTL ends the lease
+        with suppress(KonductorError):  # the error of the block matters more
             self.fail((str(error[0]) or kind.__name__)[:TEXT_MAX])
 
 
@@ -132,7 +148,9 @@ class Once(LockHandle):
 
     def fail(self, holder: str | None = None, token: int | None = None, *, reason: str = "") -> None:
         """Fail the run of a holder, and let another holder run it. Raises what `complete` raises."""
-        if run := self._own_run(holder, token):
+        run = self._own(holder, token)
+        # A run that a retry has released counts too: the program then repeats a call that got no answer.
+        if isinstance(run, Run) and (run.expires_in or run._retry):  # noqa: SLF001 - our own
             run.fail(reason)
             return
         text = check_text(reason, "reason")

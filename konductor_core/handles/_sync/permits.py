@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 
 from konductor_core import flows, models
 from konductor_core.drivers.threads.runtime import finish
-from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, quoted
+from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, Unavailable, quoted
 from konductor_core.flows.acquisition.permits import LeaseState
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT
 from konductor_core.handles import habits
@@ -233,6 +233,9 @@ class PermitHandle(Handle):
 
         The default holder is the client's, else this pod or process. If that has no lease, this releases the newest
         lease that the calling thread or task has acquired through this handle. If there is none, it logs a warning.
+
+        After `Unavailable`, only the release of that lease of the caller goes on in the background, as in
+        `Lease.release`. A call that names a `holder` is not retried.
         """
         if unknown:
             raise habits.no_keyword(unknown)
@@ -245,8 +248,20 @@ class PermitHandle(Handle):
             if outcome.was_lost and holder is None:
                 warn_nothing_released(self._keys.id)
             return outcome
+        return self._release_own(own, token)
+
+    def _release_own(self, own: Lease, token: int | None) -> Released:
+        """Do what `release` does for a caller that has the lease `own`. After an error, that is not renewed."""
+        shares = own._shares  # noqa: SLF001 - our own
+        covered = shares.with_token(own.token) if shares else ()
         try:
             outcome = self._release_default_or(own, token)
+        except Unavailable as error:
+            own._give_up()  # noqa: SLF001 - our own
+            if shares and not own._retry:  # noqa: SLF001 - our own
+                shares.end_in_doubt(own.token)
+            own._retry_release(error, covered)  # noqa: SLF001 - our own
+            raise
         except (KonductorError, GeneratorExit):
             own._give_up()  # noqa: SLF001 - without renewals, the TTL frees the permits
             raise
@@ -265,7 +280,10 @@ class PermitHandle(Handle):
         default = self.holder_name()
         if own.holder == default:
             own._give_up()  # noqa: SLF001 - or its next renewal would report a loss
-            return own._noted(self._release_by_name(default, token))  # noqa: SLF001 - our own
+            outcome = self._release_by_name(default, token)
+            if outcome.was_lost and own._retry:  # noqa: SLF001 - our own
+                return own.release()  # the retry of an earlier call may have ended it, which is no loss
+            return own._noted(outcome)  # noqa: SLF001 - our own
         outcome = self._release_by_name(None, token)
         if outcome.was_lost:
             return own.release()

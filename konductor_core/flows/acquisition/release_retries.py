@@ -1,0 +1,89 @@
+"""Repeat a release that Redis has not answered, so that a short outage does not keep a lock for its whole TTL.
+
+The failed call must not be sent again as it was. Suppose that a program releases the mutex `report` as the holder
+`loader`, gets no answer, and acquires it again as `loader`. That acquire joins the lease and keeps its token. A second
+release by holder and token, or of the whole client, would now give the mutex to a rival while the program works.
+
+So the retry names each *member* that the failed call covered. Under a named holder, every acquire is a member with an
+ID of its own. To remove such a member is safe at any later time, and any number of times.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from konductor_core.errors import KonductorError, Unavailable
+from konductor_core.flows.acquisition.leases import LONGEST_TRY, RETRY
+from konductor_core.flows.acquisition.permits import leave_call
+from konductor_core.flows.protocol.steps import Clock, Sleep
+from konductor_core.storage.reply_codes import Code
+from konductor_core.values.members import split_member
+from konductor_core.values.process import new_request_id
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from konductor_core.flows.acquisition.permits import LeaseState
+    from konductor_core.flows.protocol.steps import Answer, Flow
+
+__all__ = ["ReleaseRetry", "is_worth_retrying"]
+
+
+def is_worth_retrying(error: KonductorError) -> bool:
+    """Return whether a call that has failed may succeed later. That is not so once the client is closed."""
+    # Just after its restart, Redis may not know the client's user yet.
+    return isinstance(error, Unavailable) and (error.passing or error.forgotten)
+
+
+class ReleaseRetry:
+    """The calls that take the place of one failed release. Several threads or tasks may run its flows at once."""
+
+    def __init__(self, lease: LeaseState, others: Sequence[LeaseState], request: str, now: float) -> None:
+        """Prepare to end `lease`, and the `others` of its client's acquires that the failed call covered.
+
+        `request` is the ID of the failed call, or empty. With that ID, Redis repeats a reply that was lost.
+        """
+        self._lease, self._request = lease, request or new_request_id()
+        self._others = {other: new_request_id() for other in others}
+        """The other acquires that are still to be ended, with the IDs of their calls."""
+        self._answer: Answer | None = None
+        # The others were marked as lost, which has erased their deadlines. None outlasts one more TTL.
+        other_ends = [now + other.ttl_ms / 1000 if other.ttl_ms else math.inf for other in others]
+        self._expiry = max(lease.deadline, lease.pending_until, *other_ends)
+
+    def attempt(self, seconds: float) -> Flow[Answer | None]:
+        """Make the calls that have no answer yet, each within `seconds`. Raises `Unavailable`.
+
+        Returns the answer to the release of the lease, or None if Redis cannot tell it from a later acquire.
+        """
+        for other, request in list(self._others.items()):
+            yield leave_call(other, seconds, _scope(other), request)
+            self._others.pop(other, None)
+        if self._answer is None:
+            answer = yield leave_call(self._lease, seconds, _scope(self._lease), self._request)
+            self._answer = self._answer or answer
+        return None if self._answer.reply[0] == Code.REFUSED else self._answer
+
+    def persist(self, until: float = math.inf) -> Flow[Answer | None]:
+        """Make attempts until one is answered, and return its result.
+
+        Returns None if the acquires have expired before that, the client is closed, or the moment `until` has come.
+        """
+        while True:
+            yield Sleep(RETRY)
+            now = yield Clock()
+            if now >= min(self._expiry, until):
+                return None
+            try:
+                return (yield from self.attempt(LONGEST_TRY))
+            except KonductorError as error:
+                if not is_worth_retrying(error):
+                    return None
+
+
+def _scope(lease: LeaseState) -> str:
+    """Return the scope of the call that ends one acquire, and no later one."""
+    has_own_id = bool(split_member(lease.member or "").get("client"))
+    # Under a made-up holder, the member is the pod or host. A later `koncli mutex lock --holder` is the same member.
+    return "" if has_own_id else "unjoined"
