@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import threading
 from abc import ABC, abstractmethod
+from math import inf
 from typing import TYPE_CHECKING
 
 from koncli.output.formats import message
 from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, Unavailable
+from konductor_core.flows.acquisition.permits import released
 from konductor_core.handles._sync.leases import Leases
+from konductor_core.values.clock import boottime
 from konductor_core.values.names import TEXT_MAX
 from konductor_core.values.results import FAILED, STOPPED, SUCCEEDED, Result
 
@@ -16,8 +19,8 @@ if TYPE_CHECKING:
     from koncli.execution.keeper import Ended
     from konductor_core.handles._sync.once import Run
 
-TIMEOUT = 5.0
-"""Seconds after which a release without an answer is left to the TTL."""
+TIMEOUT = 10.0
+"""Seconds after which a release without an answer is left to the TTL, unless one call may take longer."""
 MIN_TIMEOUT = 1.0
 """Seconds for the answer even if the leases end sooner: the exit code may depend on it."""
 RELEASED = "released"
@@ -32,6 +35,8 @@ class FinalCall(ABC):
         self.outcome: str | KonductorError = "no answer in time"
         self.gone: list[str] = []
         """The objects whose lease had ended before the call."""
+        self._gives_up_at = inf
+        """The moment of the boot clock at which koncli stops waiting for Redis."""
         self._thread = threading.Thread(target=self._run, name="koncli-release", daemon=True)
 
     @property
@@ -52,13 +57,17 @@ class FinalCall(ABC):
 
     @property
     def timeout(self) -> float:
-        """Seconds to wait for an answer."""
-        return TIMEOUT
+        """Seconds to wait for an answer: at least as long as one call may take."""
+        driver = self.leases[0]._driver  # noqa: SLF001 - our own
+        # Calls through kubectl have no limit. Behind Sentinels, a call also waits for a failover.
+        call_timeout = driver.call_timeout if driver.call_timeout < inf else 0.0
+        return max(TIMEOUT, call_timeout, driver.servers.patience)
 
     def perform(self) -> None:
         """Make the call; print a message if it fails and leases are still held."""
         # Before the thread starts: the answer sets `expires_in` to 0 before the thread has noted the outcome.
         seconds = max(MIN_TIMEOUT, min(self.timeout, self._longest(), 3600.0))
+        self._gives_up_at = boottime() + seconds
         try:
             self._thread.start()
         except RuntimeError:  # there are too many threads
@@ -67,12 +76,24 @@ class FinalCall(ABC):
             self._thread.join(seconds)
         left = self._longest()
         if self.outcome != RELEASED and not self.lost and left > 1:
-            ends = "release it by hand" if left == float("inf") else f"the lease ends by itself in {left:.0f}s"
+            ends = "release it by hand" if left == inf else f"the lease ends by itself in {left:.0f}s"
             message(f"{self.label}: could not be released ({self.outcome}); {ends}")
 
     def _longest(self) -> float:
         """Return the seconds until the last of the leases ends."""
         return max(lease.expires_in for lease in self.leases)
+
+    def _retry(self) -> None:
+        """After a call without an answer, keep releasing until koncli gives up. Its exit ends the library's retry."""
+        answers = []
+        for lease in self.leases:
+            if retry := lease._retry:  # noqa: SLF001 - our own
+                answer = lease._driver.run(retry.persist(self._gives_up_at))  # noqa: SLF001 - our own
+                answers.append(answer)
+                if answer and released(answer).was_lost:
+                    self.gone.append(lease.ref)
+        if answers and all(answers):
+            self.outcome = RELEASED
 
     @abstractmethod
     def _run(self) -> None:
@@ -98,6 +119,7 @@ class Release(FinalCall):
             outcomes = self.leases.release()
         except KonductorError as error:
             self.outcome = error
+            self._retry()
             return
         self.gone = [each.ref for each, how in zip(self.leases, outcomes, strict=True) if how.was_lost]
         self.outcome = RELEASED
@@ -140,5 +162,6 @@ class Completion(FinalCall):
             self.gone = [self.run.ref]
         except KonductorError as error:
             self.outcome = error
+            self._retry()
         else:
             self.outcome = RELEASED

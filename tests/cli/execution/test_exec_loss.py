@@ -175,11 +175,28 @@ def test_a_loss_that_is_noticed_only_at_the_release_is_reported(s: Cli) -> None:
 
 def test_a_redis_that_never_answers_the_release_does_not_change_the_exit_code(s: Cli, own: Server) -> None:
     s.k.semaphore("s").define(1, ttl="1h")
-    s.env["KONDUCTOR_SOCKET_TIMEOUT"] = "1h"
     running, _, pids = hold(s)
     own.pause()
     os.kill(pids[0], signal.SIGTERM)
-    assert running.end().code == 7
+    ended = running.end()
+    assert (ended.code, "could not be released" in ended.err, "Traceback" in ended.err) == (7, True, False)
+
+
+@pytest.mark.parametrize("command", [HOLD, ("once", "run", "o")], ids=["exec", "once"])
+def test_the_release_outlasts_a_short_outage(s: Cli, own: Server, command: tuple[str, ...]) -> None:
+    s.k.semaphore("s").define(1, ttl="1h")
+    s.k.once("o").define(ttl="1h")
+    log = s.cwd / "log"
+    running = s.start(*command, *witness(log), KONDUCTOR_RETRIES="0", KONDUCTOR_CALL_TIMEOUT="1h")
+    (pid,) = started(log, 1)
+    with own.client() as client:
+        client.config_set("min-replicas-to-write", 1)  # Redis refuses every write, as in a failover
+        os.kill(pid, signal.SIGTERM)
+        until(lambda: client.info("errorstats").get("errorstat_NOREPLICAS", {}).get("count", 0) > 1, "koncli retries")
+        client.config_set("min-replicas-to-write", 0)
+    ended = running.end()
+    assert (ended.code, ended.err) == (7, "")
+    assert s.k.semaphore("s").status().holders == s.k.once("o").status().holders == ()
 
 
 def test_a_grace_longer_than_the_ttl_allows_is_cut(s: Cli) -> None:

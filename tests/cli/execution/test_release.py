@@ -26,6 +26,12 @@ def test_a_release_that_finds_the_lease_lost_is_awaited(cli, leases):
     assert seconds_awaited(Release(leases)) == TIMEOUT
 
 
+@pytest.mark.parametrize("call_timeout, seconds", [(0.2, TIMEOUT), (90.0, 90.0), (float("inf"), TIMEOUT)])
+def test_a_release_is_awaited_for_as_long_as_a_call_may_take(cli, leases, call_timeout, seconds):
+    cli.k.driver.call_timeout = call_timeout
+    assert seconds_awaited(Release(leases)) == seconds
+
+
 def test_a_release_after_the_deadline_is_awaited(leases):
     leases[0]._hold.deadline = 0
     assert seconds_awaited(Release(leases)) > 0
