@@ -86,6 +86,8 @@ class Grant(NamedTuple):
     lost: bool = False
     slots: str = ""
     """The names of its slots, separated by spaces."""
+    renewing: bool = True
+    """False if the container that acquired it renews it through the API, so that it expires if that container hangs."""
 
     @property
     def ref(self) -> ObjectRef:
@@ -163,7 +165,11 @@ class Volume:
         """Write a list from which a keeper takes over the pod's leases."""
         import json
 
-        self.write(json.dumps([each._asdict() for each in grants]), name, private=True)
+        documents = [grant._asdict() for grant in grants]
+        for document in documents:
+            if document["renewing"]:  # a keeper up to 0.6.0 ignores the whole list if it finds an unknown field
+                del document["renewing"]
+        self.write(json.dumps(documents), name, private=True)
 
     def read_grants(self, name: str = LEASES) -> list[Grant]:
         """Return the grants in a file; none if it is absent or malformed. Never raises."""

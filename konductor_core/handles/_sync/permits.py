@@ -193,11 +193,28 @@ class PermitHandle(Handle):
         before, `Lease.lost` is set soon. Only a pod's keeper sets `ends_with_pod`, for the leases of annotations.
         """
         check_callback(on_lost, "on_lost")
+        hold = self._adopted_state(holder, token, permits, ttl, expires_in)
+        hold.ends_with_pod = ends_with_pod
+        return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
+
+    def _adopt_without_renewal(
+        self,
+        holder: str,
+        token: int,
+        permits: int,
+        *,
+        ttl: Duration,
+        expires_in: float,
+        on_lost: Callable[[Lease], object],
+    ) -> Lease:
+        """Take over a lease like `adopt`, but leave its expiry as it is until the caller renews it."""
+        return self._lease(self._driver, self._adopted_state(holder, token, permits, ttl, expires_in), on_lost=on_lost)
+
+    def _adopted_state(self, holder: str, token: int, permits: int, ttl: Duration, expires_in: float) -> LeaseState:
         ttl_ms, now, keys = to_ms(ttl, what="ttl"), boottime(), self._found or self._keys
         hold = LeaseState(keys, check_holder(holder), check_count(permits, "permits", 1), token, ttl_ms, since=now)
         hold.deadline, hold.member = now + expires_in, self._caller.member
-        hold.ends_with_pod = ends_with_pod
-        return self._lease(self._driver, hold, renewing=True, at_once=True, on_lost=on_lost)
+        return hold
 
     def report_lost(self, holder: str, token: int, detail: str = "") -> None:
         """Record in the object's history that the holder found its lease lost. Raises `NotFound`."""

@@ -68,6 +68,11 @@ class Held:
         self.state = HELD
         self.checked_ms = boot_ms()
 
+    @property
+    def has_expired(self) -> bool:
+        """True if its state is still `held`, although Redis may have given it to another holder by now."""
+        return self.state == HELD and self.lease.expires_in <= 0
+
 
 class Ledger:
     """All leases of the pod.
@@ -195,23 +200,27 @@ class Ledger:
         if grant.lost or (grant.shown and self.volume.state(grant) == LOST and self.volume.has("started")):
             self._unreported.append((grant, "found by a keeper that has ended since"))
             return
-        left = self._confirm(grant)
+        # To confirm a lease renews it, which must not happen for a container that renews by itself and may hang.
+        left = self._confirm(grant) if grant.renewing else grant.seconds_left()
         if left <= 0 and grant.shown and not self.volume.has("started"):
             grant, left = self._acquire_again(grant, None if queues else 0)
         self._keep(grant, left)
 
     def _keep(self, grant: Grant, left: float) -> None:
-        """Renew a lease from now on that ends in `left` seconds."""
-        held = Held()
+        """Take over a lease that ends in `left` seconds. Renew it from now on, unless its container does that."""
+        held = Held(renewing=grant.renewing)
         held.grant = grant
-        held.lease = self._handle(grant.object).adopt(
+        handle = self._handle(grant.object)
+        adopt: Callable[..., Lease] = partial(handle.adopt, ends_with_pod=grant.shown)
+        if not grant.renewing:
+            adopt = handle._adopt_without_renewal  # noqa: SLF001 - our own
+        held.lease = adopt(
             grant.holder,
             grant.token,
             grant.permits,
             ttl=grant.ttl_ms / 1000,
             expires_in=left,
             on_lost=partial(self._note_lost, held),
-            ends_with_pod=grant.shown,
         )
         self.entries.append(held)
 
@@ -244,13 +253,11 @@ class Ledger:
     def check(self) -> None:
         """Write changed expiries to the volume, confirm leases without expiry, report losses to Redis."""
         self._follow_pod()
+        self.note_expiries()
         moved = False
         for held in self.held:
             if held.lease.ttl_ms == 0:
                 self._check_endless(held)
-                continue
-            if not held.renewing and held.lease.expires_in <= 0:
-                held.state = LOST
                 continue
             expiry = expiry_ms(held.lease.expires_in)
             if abs((expiry or 0) - (held.grant.until_ms or 0)) > MIN_SHIFT_MS:
@@ -268,6 +275,12 @@ class Ledger:
         lost = [each for each in self.entries if each.state == LOST and not each.grant.shown]
         for held in lost[:-MAX_LOST]:
             self.entries.remove(held)
+
+    def note_expiries(self) -> None:
+        """Mark the leases as lost that their containers have not renewed in time. `on_lost` is not called for them."""
+        for held in self.entries:
+            if held.has_expired and not held.renewing:
+                held.state = LOST
 
     def _follow_pod(self) -> None:
         """Take over what the acquire container offers, and release everything once no container needs it."""
@@ -305,8 +318,9 @@ class Ledger:
     def save(self) -> None:
         """Write the held leases and the unreported losses to the volume, for the next keeper."""
         lost = [grant._replace(lost=True) for grant, _ in self._unreported]
+        kept = [held.grant._replace(renewing=held.renewing) for held in self.held]
         with suppress(OSError):  # the next keeper takes over the last version
-            self.volume.write_grants([*(each.grant for each in self.held), *lost])
+            self.volume.write_grants([*kept, *lost])
 
     # ---- ends
 

@@ -13,6 +13,7 @@ from konductor_core.values.identity import Kind
 from konductor_core.values.names import check_text
 from konductor_sidecar.api.documents import handle, status
 from konductor_sidecar.api.http import Refusal
+from konductor_sidecar.volume import LOST
 
 if TYPE_CHECKING:
     from konductor_core.flows.acquisition.pauses import Paused
@@ -51,7 +52,13 @@ class Leases:
     def held(self, body: Body) -> Document:
         """Return all leases of the pod, lost ones included."""
         body.done()
-        return {"held": [self._describe(each) | {"state": each.state} for each in self._ledger.entries]}
+        self._ledger.note_expiries()
+        documents = []
+        for held in self._ledger.entries:
+            # A lease that the keeper was to renew can be past its expiry too, as after a release that has failed.
+            state = LOST if held.has_expired else held.state
+            documents.append(self._describe(held) | {"state": state})
+        return {"held": documents}
 
     async def _acquire(self, ref: ObjectRef, body: Body) -> Document:
         permits, holder, ttl = _amount(ref, body), body.text("holder"), body.ttl()

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from konductor_core.errors import KonductorError, LeaseLost
 from konductor_sidecar._async.ledger import AsyncHeld, AsyncLedger
-from konductor_sidecar.volume import LOST, RELEASED, as_grant
+from konductor_sidecar.volume import HELD, LOST, RELEASED, as_grant, expiry_ms
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -81,6 +81,20 @@ class ApiLedger(AsyncLedger):
             else:
                 held.state = LOST
             raise
+        else:
+            # The old expiry may have passed while the reply was on its way. Redis has kept the lease all along.
+            is_replaced = self.find(held.grant.object, held.grant.holder) is not None
+            if held.state == LOST and not held.renewing and not is_replaced:
+                held.state = HELD
+        finally:
+            if not held.renewing:
+                self._save_expiry(held)
+
+    def _save_expiry(self, held: AsyncHeld) -> None:
+        """Store the expiry of a lease that its container renews. The next keeper knows the expiry only from that."""
+        lease = held.lease
+        held.grant = held.grant._replace(until_ms=expiry_ms(lease.expires_in), ttl_ms=lease.ttl_ms)
+        self.save()
 
     def holder(self, target: str, name: str | None) -> str | None:
         """Return the name under which `semaphore/x` lists a holder, if one is named."""
@@ -99,6 +113,7 @@ class ApiLedger(AsyncLedger):
             result = await end(cast("AsyncRun", held.lease))
         except KonductorError:
             held.renewing = False
+            self._save_expiry(held)
             raise
         held.state = RELEASED
         self.entries.remove(held)

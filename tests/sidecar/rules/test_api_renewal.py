@@ -7,7 +7,7 @@ import fakeredis
 import pytest
 
 from konductor_core.aio import AsyncKonductor
-from konductor_core.errors import LeaseLost
+from konductor_core.errors import LeaseLost, NotHolder, Unavailable
 from konductor_core.flows.acquisition import leases
 from konductor_core.settings.config import Settings
 from konductor_core.values.identity import ObjectRef
@@ -27,10 +27,8 @@ class Keeper:
 
     def __init__(self, sandbox, monkeypatch, runner, client):
         self._sandbox, self._renewals = sandbox, set()
-        self.run = runner.run
-        self.ledger = ApiLedger(
-            client, sandbox.volume, UID, lambda grant, why: sandbox.losses.append((grant.object, why)), lambda: None
-        )
+        self.run, self._client = runner.run, client
+        self.ledger = self._new_ledger()
         renew = leases._renewal
 
         def recorded(lease, *arguments):
@@ -38,6 +36,24 @@ class Keeper:
             return renew(lease, *arguments)
 
         monkeypatch.setattr(leases, "_renewal", recorded)
+
+    def _new_ledger(self):
+        def note_loss(grant, why):
+            self._sandbox.losses.append((grant.object, why))
+
+        return ApiLedger(self._client, self._sandbox.volume, UID, note_loss, lambda: None)
+
+    def restart(self):
+        """Replace the keeper without any clean-up, as after a crash."""
+        for held in self.ledger.entries:
+            held.lease._give_up()
+        self.ledger = self._new_ledger()
+        self.run(self.ledger.adopt_all(queues=False))
+
+    def listed(self):
+        """Return what `GET /v1/held` says."""
+        held = Leases(self.ledger).held(Body(b""))["held"]
+        return [(f"semaphore/{lease['name']}", lease["state"]) for lease in held]
 
     def take_over(self, *names):
         self._sandbox.acquire(*names)
@@ -183,3 +199,82 @@ def test_a_second_request_without_the_field_leaves_renewal_to_the_program(sandbo
     keeper.acquire(LOAD, renew=False)
     keeper.acquire(LOAD)
     assert (keeper.renewed(), sandbox.holders(), sandbox.losses) == (set(), [], [])
+
+
+def test_an_expired_lease_is_listed_as_lost_before_the_next_check(sandbox, keeper):
+    first = keeper.acquire(LOAD, renew=False)
+    sandbox.advance(TTL - 1)
+    assert keeper.listed() == [(LOAD, "held")]
+    sandbox.advance(1)
+    sandbox.k.semaphore("load").acquire(timeout=0).release()
+    assert keeper.listed() == [(LOAD, "lost")]
+    with pytest.raises(NotHolder):
+        keeper.post(LOAD, "renew")
+    assert keeper.acquire(LOAD)["token"] > first["token"]
+    assert (keeper.listed(), sandbox.losses) == ([(LOAD, "lost"), (LOAD, "held")], [])
+
+
+def test_a_lease_whose_release_has_failed_is_listed_as_lost_once_it_has_expired(sandbox, keeper):
+    keeper.acquire(LOAD)
+    sandbox.server.connected = False
+    with pytest.raises(Unavailable):
+        keeper.post(LOAD, "release")
+    sandbox.server.connected = True
+    assert (keeper.renewed(), keeper.listed()) == (set(), [(LOAD, "lost")])
+
+
+def test_a_renewal_whose_reply_comes_after_the_expiry_keeps_the_lease(sandbox, keeper, monkeypatch):
+    keeper.acquire(LOAD, renew=False)
+    sandbox.advance(TTL - 1)
+    renewal = leases._renewal
+
+    def answered_late(*arguments):
+        renewed = yield from renewal(*arguments)
+        sandbox.advance(2)
+        assert keeper.listed() == [(LOAD, "lost")]
+        return renewed
+
+    monkeypatch.setattr(leases, "_renewal", answered_late)
+    keeper.post(LOAD, "renew")
+    assert (keeper.listed(), sandbox.holders()) == ([(LOAD, "held")], ["worker"])
+
+
+def test_a_restarted_keeper_renews_only_what_its_predecessor_renewed(sandbox, keeper):
+    keeper.acquire(LOAD, renew=False)
+    keeper.acquire(GPU)
+    expiry = sandbox.lease().expires_ms
+    for _ in range(2):
+        sandbox.advance(1)
+        keeper.restart()
+    assert (sandbox.lease().expires_ms, keeper.listed()) == (expiry, [(LOAD, "held"), (GPU, "held")])
+    assert keeper.renewed() == {GPU}
+    assert (sandbox.holders(), keeper.listed(), sandbox.losses) == ([], [(LOAD, "lost"), (GPU, "held")], [])
+
+
+@pytest.mark.parametrize("ttl", [5, 100])
+def test_a_restarted_keeper_continues_from_the_programs_last_renewal(sandbox, keeper, ttl):
+    keeper.acquire(LOAD, renew=False)
+    keeper.post(LOAD, "renew", ttl=f"{ttl}s")
+    keeper.restart()
+    sandbox.advance(ttl - 1)
+    assert keeper.listed() == [(LOAD, "held")]
+    sandbox.advance(1)
+    assert keeper.listed() == [(LOAD, "lost")]
+
+
+def test_a_program_renews_and_turns_renewal_on_after_a_restart(sandbox, keeper):
+    token = keeper.acquire(LOAD, renew=False)["token"]
+    keeper.restart()
+    assert keeper.post(LOAD, "renew")["token"] == token
+    keeper.acquire(LOAD, renew=True)
+    assert keeper.renewed() == {LOAD}
+    keeper.restart()
+    assert (keeper.renewed(), sandbox.lease().token) == ({LOAD}, token)
+
+
+def test_a_renewed_lease_is_stored_as_earlier_releases_store_it(sandbox, keeper):
+    keeper.acquire(LOAD)
+    (stored,) = json.loads(sandbox.volume.read("leases.json"))
+    assert " ".join(stored) == "object holder permits token ttl_ms until_ms boot shown lost slots"
+    keeper.restart()
+    assert keeper.renewed() == {LOAD}
