@@ -73,8 +73,8 @@ class Database:
     def set_reachable(self, *, is_reachable):
         """Put Postgres behind its Service, or take it away from there."""
         self._namespace("label", "pod/db", "app=db" if is_reachable else "app-")
-        probe = "exec", "db", "--", f"{BIN}/pg_isready", "-h", "db"
-        soon(lambda: ("accepting" in self._namespace(*probe, check=False)) == is_reachable, "the Service follows")
+        endpoints = "get", "endpointslices", "-o", "jsonpath={.items[*].endpoints[*].targetRef.name}"
+        soon(lambda: ("db" in self._namespace(*endpoints).split()) == is_reachable, "the Service follows")
 
     def has_migrated_for(self, seconds):
         """Return whether one statement of a migration has been running for so long."""
