@@ -12,7 +12,7 @@ spec:
   selector: {matchLabels: {app: web}}
   template:
     metadata:
-      labels: {app: web}
+      labels: {app: web, release: v1-4-0} # only a worker that waits for web needs the release
       annotations:
         konductor.io/acquire-mutex: schema
         konductor.io/early-release: ready

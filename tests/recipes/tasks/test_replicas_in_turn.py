@@ -12,7 +12,7 @@ import pytest
 from tests.e2e.cluster import IMAGE, SYSTEM, Namespace, lose_everything
 from tests.e2e.leaders import kill_controller
 from tests.recipes.apps import soon
-from tests.recipes.pages import block, manifests, replaced
+from tests.recipes.pages import block, manifests
 from tests.recipes.tasks import postgres
 from tests.recipes.tasks.shop import pods
 
@@ -238,7 +238,6 @@ def test_a_replica_that_has_crashed_for_a_late_database_may_migrate_beyond_its_s
 def test_the_workers_of_each_release_start_after_its_migration(follow, namespace):
     def release(version):
         web = (reader.folder / "web.yaml").read_text().replace("replicas: 5", "replicas: 1")
-        web = replaced(web, {"      labels: {app: web}": "      labels: {app: web, release: v1-4-0}"})
         worker = block(f"../tasks/{PAGE}", "kind: Service").replace("busybox:1.37", IMAGE)
         (reader.folder / "release.yaml").write_text(f"{web}---\n{worker}".replace("v1-4-0", version))
         assert reader.types("koncli check --strict release.yaml") == ""
