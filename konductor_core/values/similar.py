@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import re
+from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput, did_you_mean
 from konductor_core.values.amounts import LEASED
@@ -14,7 +15,17 @@ if TYPE_CHECKING:
 
     from konductor_core.values.identity import ObjectRef
 
-__all__ = ["behind_kind", "kind_advice", "similar_object"]
+__all__ = ["behind_kind", "is_other_version", "kind_advice", "similar_object"]
+
+_HASH_OR_NUMBER: Final = re.compile(r"\b(?=[a-f]*\d)[0-9a-f]+\b|\d+")
+
+
+def is_other_version(ref: ObjectRef, name: str) -> bool:
+    """Return whether the name of a Job differs from `name` only in numbers or hashes, like `migrate-v1` and `-v2`.
+
+    That is no typo to correct: a pod that waited for the Job of the last release would start too early.
+    """
+    return ref.kind == "Job" and _HASH_OR_NUMBER.sub("0", ref.name) == _HASH_OR_NUMBER.sub("0", name)
 
 
 def similar_object(ref: ObjectRef, known: Iterable[ObjectRef]) -> ObjectRef | None:
@@ -24,6 +35,7 @@ def similar_object(ref: ObjectRef, known: Iterable[ObjectRef]) -> ObjectRef | No
     one name, that of the same kind wins.
     """
     others = sorted({other.parent for other in known if other.namespace == ref.namespace} - {ref.parent})
+    others = [other for other in others if other.name == ref.name or not is_other_version(ref, other.name)]
     alike = [other for other in others if (other.kind in LEASED) == (ref.kind in LEASED)]
     for candidates in (alike, others):
         if name := did_you_mean(ref.name, [other.name for other in candidates]):

@@ -10,6 +10,7 @@ from konductor_core.explain.live.statuses import unmet
 from konductor_core.models.gate import GateStatus
 from konductor_core.values.legacy import ABSENT, observed_state
 from konductor_core.values.selectors import is_selector
+from konductor_core.values.similar import is_other_version
 
 if TYPE_CHECKING:
     from konductor_core.explain.live.graph import WaitGraph
@@ -43,7 +44,8 @@ def suggestion_for(graph: WaitGraph, target: ObjectRef) -> str:
         # The Job `load-2` that waits for `job/load-1` has not meant itself.
         for wait in graph.waiting_for(target):
             names -= {wait.pod, *_workloads_of(graph.origins.of(wait.pod), target.kind)}
-    name = did_you_mean(target.name, sorted(names - {target.name}))
+    candidates = [name for name in sorted(names - {target.name}) if not is_other_version(target, name)]
+    name = did_you_mean(target.name, candidates)
     return f"did you mean {target._replace(name=name).relative_to(graph.namespace)}?" if name else ""
 
 

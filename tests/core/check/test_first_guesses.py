@@ -60,3 +60,8 @@ def test_a_kind_before_the_name_is_to_be_left_out(kind, annotation):
 
 def test_a_keyed_resource_may_be_named_like_its_kind():
     assert said([resource("Mutex", "mutex", keyed=True), job("load", acquire_mutex="mutex/warehouse")]) == []
+
+
+def test_the_job_of_another_version_is_no_suggestion():
+    (found,) = said([job("migrate-v1"), job("report", wait_for="job/migrate-v2")])
+    assert found.endswith("which no manifest defines: add its manifest")

@@ -111,6 +111,16 @@ def test_no_job_is_suggested_that_cannot_be_meant(origins, jobs):
 
 
 @pytest.mark.parametrize(
+    "awaited, earlier",
+    [("migrate-v2", "migrate-v1"), ("migrate-1.10.0", "migrate-1.9.3"), ("shop-migrate-3f9c1d", "shop-migrate-a07b2e")],
+)
+def test_the_job_of_another_version_is_no_suggestion(awaited, earlier):
+    assert first_remedy(waiting_for(absent("Job", awaited)), jobs=[earlier]).startswith("if the name is right")
+    misspelt = waiting_for(absent("Job", awaited.replace("migrate", "migarte")))
+    assert first_remedy(misspelt, jobs=[earlier, awaited]).startswith(f"did you mean job/{awaited}?")
+
+
+@pytest.mark.parametrize(
     "waiter, has_releases",
     [
         (Origin("Job", "report"), False),
