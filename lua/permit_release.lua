@@ -1,6 +1,6 @@
 -- Releases a holder's permits and grants them to the next waiters. With a member, only if no other member is left.
 -- With the scope `client`, all acquires of that member's client leave. The history gets the result of the work.
--- With the scope `unjoined`, the call is `refused` if any other request has joined the lease since its grant.
+-- With the scope `retry`, the call is `refused` if it could undo another caller's acquire or renewal.
 -- KEY: object
 -- ARGV: request holder token event detail member? scope? result? exit_code?
 -- REPLY: code next_change_ms client?
@@ -72,11 +72,20 @@ local function kept_by(object, holder, token, member)
   return client and lease.adopted and 'adopted' or client
 end
 
--- True if the lease with a token has been joined. A late retry must then spare a member without the ID of an acquire,
--- because the later request may be that same member.
-local function was_joined(object, holder, token)
+-- True if another caller may rely on a member of the lease with a token. The late retry of a release must spare it.
+local function may_be_relied_on(object, holder, token, member)
   local lease = membership.read(object, holder)
-  return lease and lease.token == token and (lease.request == '' or not lease.only_member)
+  if not lease or lease.token ~= token then
+    return false
+  elseif lease.adopted or call('HGET', lease.key, 'byname') then
+    return true -- a caller has renewed it without becoming a member of its own
+  elseif member and client_of(member) ~= member then
+    -- No later acquire has this member's ID. But a restore has erased the two marks above.
+    local is_restored = lease.request == '' and not lease.listed
+    return is_restored
+  end
+  -- The member is a pod or host, so a request that has joined the lease may be that same member.
+  return lease.request == '' or not lease.only_member
 end
 
 operation('permit_release', FREES, function()
@@ -88,7 +97,7 @@ operation('permit_release', FREES, function()
   end
   -- A retry must not free a lease that the holder got since.
   local code = recall(object, request)
-    or ARGV[7] == 'unjoined' and was_joined(object, holder, token) and REFUSED
+    or ARGV[7] == 'retry' and may_be_relied_on(object, holder, token, member) and REFUSED
     or free(object, request, holder, token, event, detail, member)
     or explain(object, request, holder, member)
   local other = code == RELEASED and member and kept_by(object, holder, token, member) or nil

@@ -1,8 +1,9 @@
 -- Renews a live lease for a member, or without one for all: it ends `ttl` from now, unless another member's end is
 -- later. With its token, this also confirms a grant made to a waiter. A lease that `ends_with_pod` is also renewed
 -- long after its `maxHold`: the controller stops that pod, whose grace period may have any length.
+-- A member renews `by_name` unless the call is made for a client's own acquire.
 -- KEY: object
--- ARGV: holder token ttl member? ends_with_pod?
+-- ARGV: holder token ttl member? ends_with_pod? by_name?
 -- REPLY: code next_change_ms token expires_in_ms permits slots?
 -- REPLY: `refused` has the `maxHold` in place of expires_in_ms
 -- GUARANTEE: never revives a lease that has ended; works at maxmemory.
@@ -48,7 +49,7 @@ local function may_join(lease, member)
   return not has_left and not membership.is_crowded(lease, member)
 end
 
-local function renew(object, holder, token, asked, member, ends_with_pod)
+local function renew(object, holder, token, asked, member, ends_with_pod, by_name)
   local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
   local held = call('ZSCORE', object.leases, holder)
   if not held then
@@ -66,7 +67,11 @@ local function renew(object, holder, token, asked, member, ends_with_pod)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
     membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
   end
-  if lease.only_member and (lease.claimed or not member or member == lease.only_member) then
+  local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
+  if not member or by_name and is_alone then
+    membership.set(lease, 'byname', '1') -- the caller relies on another's member, which no late retry may end now
+  end
+  if is_alone then
     renew_alone(lease, member, ttl, moment)
   elseif member then
     membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
@@ -86,7 +91,8 @@ operation('permit_renew', FREES, function()
   if object.window then
     return {RENEWED, -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
-  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ARGV[5])
+  local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
+  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
   -- After a confirmation, nothing has become free, and no end is earlier.
   if is_plain and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
     conclude(object)

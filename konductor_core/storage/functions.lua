@@ -1,5 +1,5 @@
-#!lua name=konductor_fe2e3b4779
-local LIBRARY = 'konductor_fe2e3b4779'
+#!lua name=konductor_0c5a35834c
+local LIBRARY = 'konductor_0c5a35834c'
 local BLOCKED_AFTER = 150
 local CLAIM_WINDOW = 5000
 local DIRTY_TTL = 86400000
@@ -4651,7 +4651,7 @@ local function acquire_shortcut(meta, args)
 end
 local function release_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  if not prefix or #args < 5 or #args > 7 or args[7] == 'unjoined' then -- further arguments are a result
+  if not prefix or #args < 5 or #args > 7 or args[7] == 'retry' then -- further arguments are a result
     return nil
   end
   local m = read_for_release(meta)
@@ -4740,9 +4740,17 @@ local function kept_by(object, holder, token, member)
   local client = membership.any_client(lease)
   return client and lease.adopted and 'adopted' or client
 end
-local function was_joined(object, holder, token)
+local function may_be_relied_on(object, holder, token, member)
   local lease = membership.read(object, holder)
-  return lease and lease.token == token and (lease.request == '' or not lease.only_member)
+  if not lease or lease.token ~= token then
+    return false
+  elseif lease.adopted or call('HGET', lease.key, 'byname') then
+    return true -- a caller has renewed it without becoming a member of its own
+  elseif member and client_of(member) ~= member then
+    local is_restored = lease.request == '' and not lease.listed
+    return is_restored
+  end
+  return lease.request == '' or not lease.only_member
 end
 operation('permit_release', FREES, function()
   local request, holder, token, event, detail = ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
@@ -4752,7 +4760,7 @@ operation('permit_release', FREES, function()
     return {'counted', -1} -- a start is not held, and stays one
   end
   local code = recall(object, request)
-    or ARGV[7] == 'unjoined' and was_joined(object, holder, token) and 'refused'
+    or ARGV[7] == 'retry' and may_be_relied_on(object, holder, token, member) and 'refused'
     or free(object, request, holder, token, event, detail, member)
     or explain(object, request, holder, member)
   local other = code == 'released' and member and kept_by(object, holder, token, member) or nil
@@ -4804,7 +4812,7 @@ local function may_join(lease, member)
   local has_left = client_of(member) ~= member and membership.left_at(lease.object, lease.holder, member) > 0
   return not has_left and not membership.is_crowded(lease, member)
 end
-local function renew(object, holder, token, asked, member, ends_with_pod)
+local function renew(object, holder, token, asked, member, ends_with_pod, by_name)
   local is_refused = max_hold.is_out_of_time(object, holder) and not ends_with_pod
   local held = call('ZSCORE', object.leases, holder)
   if not held then
@@ -4822,7 +4830,11 @@ local function renew(object, holder, token, asked, member, ends_with_pod)
   if not member and token ~= '' and not lease.adopted and not lease.claimed then
     membership.set(lease, 'adopted', '1') -- the caller is no member, so the end of the members proves nothing now
   end
-  if lease.only_member and (lease.claimed or not member or member == lease.only_member) then
+  local is_alone = lease.only_member and (lease.claimed or not member or member == lease.only_member)
+  if not member or by_name and is_alone then
+    membership.set(lease, 'byname', '1') -- the caller relies on another's member, which no late retry may end now
+  end
+  if is_alone then
     renew_alone(lease, member, ttl, moment)
   elseif member then
     membership.renew(lease, member, moment) -- the token shows that the lease has lasted, even if this member has not
@@ -4840,7 +4852,8 @@ operation('permit_renew', FREES, function()
   if object.window then
     return {'renewed', -1, ARGV[2], STARTED, 1} -- a start needs no renewal
   end
-  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ARGV[5])
+  local ends_with_pod = ARGV[5] ~= '' and ARGV[5]
+  local reply, is_plain = renew(object, ARGV[1], ARGV[2], ttl, ARGV[4], ends_with_pod, ARGV[6])
   if is_plain and object.expiry_before > NOW and not object.has_new_spec and not object.features.maxhold then
     conclude(object)
     announce(object)
@@ -6030,7 +6043,7 @@ function lost_leases.bring_back(object, lease)
   if lease.permits ~= '1' then
     set_permits(object, lease.holder, tonumber(lease.permits), 1)
   end
-  local fields = {request = 'restored', shared = lease.left and '1'}
+  local fields = {request = '', shared = lease.left and '1'}
   for _, field in ipairs(FIELDS.holder) do
     fields[field] = lease[field]
   end

@@ -86,7 +86,8 @@ Permits (Semaphore, Lease, Mutex, RWMutex), with `o` for konductor:{ns}:<kind>:<
                                                   client slots (claim); its native TTL is the same expiry. One that is
                                                   `shared` has, in place of the pod, `member <uid> <node> <client>
                                                   <pod>` -> its last expiry; with `hold` it outlasts its members;
-                                                  adopted: a process that is no member has renewed it by its token
+                                                  adopted: a process that is no member has renewed it by its token;
+                                                  byname: it was renewed other than through a client's own acquire
     o:acquires:<holder>                   zset    member -> expiry, if the lease is `listed`; TTL a day longer. The
                                                   client of an acquire is `<id>.<process>.<container>/<acquire>`
     o:clients:<holder>                    zset    client, expiry and member on three lines, in the order of that text

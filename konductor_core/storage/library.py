@@ -4,7 +4,7 @@ from typing import Final
 
 from konductor_core.storage.source import read_source
 
-NAME: Final = "konductor_fe2e3b4779"
+NAME: Final = "konductor_0c5a35834c"
 OPERATIONS: Final = (
     "awaited_read",
     "barrier_arrive",

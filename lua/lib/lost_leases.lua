@@ -69,8 +69,7 @@ function lost_leases.bring_back(object, lease)
   if lease.permits ~= '1' then
     set_permits(object, lease.holder, tonumber(lease.permits), 1)
   end
-  -- A status lacks the ID of the request. An empty one would mean that another request has joined the lease.
-  local fields = {request = 'restored', shared = lease.left and '1'}
+  local fields = {request = '', shared = lease.left and '1'}
   for _, field in ipairs(FIELDS.holder) do
     fields[field] = lease[field]
   end

@@ -93,7 +93,7 @@ end
 
 local function release_shortcut(meta, args)
   local prefix, kind, name = string.match(meta, PLAIN_KEY)
-  if not prefix or #args < 5 or #args > 7 or args[7] == 'unjoined' then -- further arguments are a result
+  if not prefix or #args < 5 or #args > 7 or args[7] == 'retry' then -- further arguments are a result
     return nil
   end
   local m = read_for_release(meta)

@@ -230,6 +230,78 @@ async def test_an_acquire_during_the_failed_call_learns_that_the_call_may_have_e
     assert (joined[0].lost.is_set(), outage.holders()) == (True, ["loader"])
 
 
+@faults
+@pytest.mark.parametrize("kind", ["semaphore", "rwmutex"])
+async def test_a_handles_release_that_may_have_meant_the_default_holder_is_not_retried(outage, fault, kind):
+    outage.direct.semaphore("x").define(2, ttl="1h")
+    outage.direct.rwmutex("x").define(ttl="1h")
+    handle = outage.k.permits(f"{kind}/x")
+    outage.direct.permits(f"{kind}/x").take(1, holder=handle.holder_name())
+    other = await done(handle.take(1, holder="other"))
+    await outage.fail(handle.release, fault)
+    assert (outage.begun, other.lost.is_set()) == (0, False)
+    assert "other" in outage.holders(f"{kind}/x")
+
+
+@pytest.mark.parametrize("ref", ["mutex/m", "lease/x", "rwmutex/x", "semaphore/x"])
+async def test_a_handles_release_that_can_mean_only_the_callers_lease_is_retried(outage, ref):
+    outage.direct.lease("x").define(ttl="1h")
+    outage.direct.rwmutex("x").define(ttl="1h")
+    outage.direct.semaphore("x").define(2, ttl="1h")
+    handle = outage.k.permits(ref)
+    lease = await done(handle.write() if ref == "rwmutex/x" else handle.take(1))
+    await outage.fail(lambda: handle.release(token=lease.token if ref == "semaphore/x" else None))
+    await outage.let_retries_end()
+    assert outage.holders(ref) == []
+
+
+async def test_a_handles_release_is_retried_once_the_default_holder_is_known_to_have_nothing(outage, monkeypatch):
+    outage.direct.semaphore("two").define(2, ttl="1h")
+    two = outage.k.semaphore("two")
+    lease = await done(two.acquire())
+    release_lease = lease.release
+    monkeypatch.setattr(lease, "release", lambda: outage.proxy.refuse() or release_lease())
+    with pytest.raises(Unavailable):
+        await done(two.release())
+    outage.proxy.heal()
+    await outage.let_retries_end()
+    assert outage.holders("semaphore/two") == []
+
+
+@pytest.mark.parametrize("holder", [None, "loader"])
+@pytest.mark.parametrize("renewer", ["client", "pod"])
+@pytest.mark.parametrize("how", ["name", "token", "adopt"])
+async def test_the_retry_spares_a_lease_that_was_renewed_by_name_or_adopted(outage, holder, renewer, how):
+    lease = await done(outage.k.mutex("m").lock(holder=holder))
+    await outage.fail(lease.release)
+    mutex = (outage.direct if renewer == "client" else outage.direct.as_pod()).mutex("m")
+    if how == "adopt":
+        mutex.adopt(lease.holder, lease.token, ttl="1h", expires_in=3600).renew()
+    else:
+        mutex.renew(lease.holder, lease.token if how == "token" else None)
+    await outage.let_retries_end()
+    assert outage.holders() == [lease.holder]
+
+
+@pytest.mark.parametrize("holder", [None, "loader"])
+async def test_renewals_through_the_lease_do_not_prevent_the_retry(outage, holder):
+    lease = await done(outage.k.mutex("m").lock(holder=holder))
+    await done(lease.renew())
+    await outage.fail(lease.release)
+    await outage.let_retries_end()
+    assert outage.holders() == []
+
+
+async def test_the_release_of_a_lease_that_was_marked_as_lost_is_retried(outage):
+    lease = await done(outage.k.mutex("m").lock(holder="loader"))
+    lease._taker = object()  # as if another thread or task had acquired it
+    await outage.fail(lambda: outage.k.mutex("m").unlock("loader"))
+    assert lease.lost.is_set()
+    await outage.fail(lambda: end_block(lease))
+    await outage.let_retries_end()
+    assert outage.holders() == []
+
+
 @pytest.mark.parametrize("holder", [None, "service"])
 @pytest.mark.parametrize("is_retried_first", [False, True])
 async def test_a_repeated_release_means_the_same_lease_and_reports_no_loss(outage, caplog, holder, is_retried_first):
@@ -237,8 +309,8 @@ async def test_a_repeated_release_means_the_same_lease_and_reports_no_loss(outag
     client = outage.client(holder=holder)
     two = client.semaphore("two")
     await done(two.acquire(holder="earlier"))
-    await done(two.acquire(renew=True))
-    await outage.fail(two.release)
+    lease = await done(two.acquire(renew=True))
+    await outage.fail(two.release if holder else lease.release)
     if is_retried_first:
         await outage.let_retries_end()
         outage.forget_replies()
@@ -281,6 +353,20 @@ async def test_a_failed_run_of_a_once_is_released_unless_it_is_begun_again(outag
     else:
         assert outage.direct.once("o").status().holders == ()
         await done(once.fail())
+
+
+async def test_fail_means_a_newer_run_after_the_retry_has_ended_the_callers_run(outage):
+    client = outage.client(holder="migrate")
+    once = client.once("o")
+    await done(once.define(ttl="1h"))
+    run = await done(once.begin())
+    await outage.fail(once.fail)
+    await outage.let_retries_end()
+    await eventually(lambda: not run.expires_in, "the run has got the answer")
+    await done(client.once("o").begin())
+    await done(once.fail())
+    assert outage.direct.once("o").status().holders == ()
+    await done(client.close())
 
 
 async def test_a_run_whose_completion_has_failed_stays_held(outage):

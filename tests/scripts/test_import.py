@@ -50,14 +50,17 @@ def test_holders_go_on_with_their_leases_under_the_same_tokens(bench: Bench) -> 
     assert sem.status().in_use == 0
 
 
-def test_the_retry_of_a_release_ends_a_lease_that_has_come_back(bench: Bench) -> None:
+@pytest.mark.parametrize("holder", [None, "loader"])
+def test_the_retry_of_a_release_spares_a_lease_that_has_come_back(bench: Bench, holder: str | None) -> None:
+    """A status does not say whether another caller has joined or renewed the lease."""
     sem = bench.semaphore(5, ttl="30s")
-    retry = ReleaseRetry(sem.acquire(timeout=0)._hold, [], "", now=0.0)
+    lease = sem.acquire(timeout=0, holder=holder)
+    retry = ReleaseRetry(lease._hold, [], "", now=0.0)
     before = sem.status()
     bench.client.flushall()
     restore(bench, before.spec, remains(before))
-    assert bench.k.driver.run(retry.attempt(PATIENCE))
-    assert bench.holders() == {}
+    assert bench.k.driver.run(retry.attempt(PATIENCE)) is None
+    assert list(bench.holders()) == [lease.holder]
 
 
 def test_a_lease_comes_back_for_one_whole_ttl_of_its_own(bench: Bench) -> None:

@@ -77,6 +77,7 @@ def _renewal(lease: LeaseState, now: float, seconds: float, sent: object = None)
         sent,
         member=lease.member,
         ends_with_pod=lease.ends_with_pod,
+        by_name=lease.sharing is None,  # only a client's own acquires have `sharing`
     )
     lease.is_claim, lease.pending_until, lease.failure = False, -math.inf, ""
     return renewed

@@ -408,10 +408,15 @@ def _renewal(
     *,
     member: str | None,
     ends_with_pod: bool = False,
+    by_name: bool = False,
 ) -> Call:
     args: tuple[str | int, ...] = (holder, "" if token is None else token, -1 if ttl_ms is None else ttl_ms)
     if member:
-        args += (member, 1) if ends_with_pod else (member,)
+        args += (member,)
+        if ends_with_pod:  # the lease of an annotation, whose release is never retried
+            args += (1,)
+        elif by_name:
+            args += ("", 1)
     return Call(RENEW, keys.meta, args, CONFIGURED, seconds)
 
 
@@ -425,16 +430,20 @@ def renew(  # noqa: PLR0917 - the arguments of the call, and how it is made
     *,
     member: str | None = None,
     ends_with_pod: bool = False,
+    by_name: bool = False,
 ) -> Flow[LeaseState]:
     """Renew the lease for one member, or for all. A TTL of None keeps the one it had.
 
-    With `sent`, the call was sent before.
+    With `sent`, the call was sent before. With `by_name`, the `member` may be that of another caller in the same pod
+    or host, so Redis refuses the retry of that caller's release from now on.
     Raises `LeaseLost` if the holder does not hold it, `NotFound`, `Unavailable` (at the latest after `seconds`).
     """
     if sent:
         answer = yield Receive(sent, seconds)
     else:
-        answer = yield _renewal(keys, holder, token, ttl_ms, seconds, member=member, ends_with_pod=ends_with_pod)
+        answer = yield _renewal(
+            keys, holder, token, ttl_ms, seconds, member=member, ends_with_pod=ends_with_pod, by_name=by_name
+        )
     code, _, current, left, permits, *slots = answer.reply
     if code == Code.ABSENT:
         raise absent(keys)
@@ -499,8 +508,8 @@ def release_call(
 def leave_call(lease: LeaseState, seconds: float, scope: str, request: str) -> Call:
     """Return the call by which a member leaves its lease. `request` is the ID of the call.
 
-    With the `scope` "client", all acquires of its client leave. With "unjoined", the member leaves only if no other
-    request has joined the lease. An empty scope means just the member.
+    With the `scope` "client", all acquires of its client leave. With "retry", the member leaves only if no other
+    caller may rely on it. An empty scope means just the member.
     """
     arguments: tuple[str | int, ...] = (request, lease.holder, lease.token, "released", "")
     if result := lease.result:

@@ -5,7 +5,8 @@ The failed call must not be sent again as it was. Suppose that a program release
 release by holder and token, or of the whole client, would now give the mutex to a rival while the program works.
 
 So the retry names each *member* that the failed call covered. Under a named holder, every acquire is a member with an
-ID of its own. To remove such a member is safe at any later time, and any number of times.
+ID of its own. Redis refuses the retry if another caller may rely on the member, as after a renewal by the holder's name
+(`lua/permit_release.lua`). The TTL ends the lease then.
 """
 
 from __future__ import annotations
@@ -18,7 +19,6 @@ from konductor_core.flows.acquisition.leases import LONGEST_TRY, RETRY
 from konductor_core.flows.acquisition.permits import leave_call
 from konductor_core.flows.protocol.steps import Clock, Sleep
 from konductor_core.storage.reply_codes import Code
-from konductor_core.values.members import split_member
 from konductor_core.values.process import new_request_id
 
 if TYPE_CHECKING:
@@ -48,22 +48,28 @@ class ReleaseRetry:
         self._others = {other: new_request_id() for other in others}
         """The other acquires that are still to be ended, with the IDs of their calls."""
         self._answer: Answer | None = None
-        # The others were marked as lost, which has erased their deadlines. None outlasts one more TTL.
-        other_ends = [now + other.ttl_ms / 1000 if other.ttl_ms else math.inf for other in others]
-        self._expiry = max(lease.deadline, lease.pending_until, *other_ends)
+        self.refusal = ""
+        """Why Redis has refused the retry; empty if it has not."""
+        # To mark an acquire as lost erases its deadline, but Redis may still have it. None outlasts one more TTL.
+        lost = [lease, *others] if lease.deadline == -math.inf else others
+        lost_ends = [now + acquire.ttl_ms / 1000 if acquire.ttl_ms else math.inf for acquire in lost]
+        self._expiry = max(lease.deadline, lease.pending_until, *lost_ends)
 
     def attempt(self, seconds: float) -> Flow[Answer | None]:
         """Make the calls that have no answer yet, each within `seconds`. Raises `Unavailable`.
 
-        Returns the answer to the release of the lease, or None if Redis cannot tell it from a later acquire.
+        Returns the answer to the release of the lease, or None if Redis has refused it.
         """
         for other, request in list(self._others.items()):
-            yield leave_call(other, seconds, _scope(other), request)
+            yield leave_call(other, seconds, "retry", request)
             self._others.pop(other, None)
         if self._answer is None:
-            answer = yield leave_call(self._lease, seconds, _scope(self._lease), self._request)
+            answer = yield leave_call(self._lease, seconds, "retry", self._request)
             self._answer = self._answer or answer
-        return None if self._answer.reply[0] == Code.REFUSED else self._answer
+        if self._answer.reply[0] == Code.REFUSED:
+            self.refusal = "Redis has refused a late release, because another caller may rely on the lease"
+            return None
+        return self._answer
 
     def persist(self, until: float = math.inf) -> Flow[Answer | None]:
         """Make attempts until one is answered, and return its result.
@@ -78,12 +84,7 @@ class ReleaseRetry:
             try:
                 return (yield from self.attempt(LONGEST_TRY))
             except KonductorError as error:
+                if not isinstance(error, Unavailable):
+                    self.refusal = error.message
                 if not is_worth_retrying(error):
                     return None
-
-
-def _scope(lease: LeaseState) -> str:
-    """Return the scope of the call that ends one acquire, and no later one."""
-    has_own_id = bool(split_member(lease.member or "").get("client"))
-    # Under a made-up holder, the member is the pod or host. A later `koncli mutex lock --holder` is the same member.
-    return "" if has_own_id else "unjoined"

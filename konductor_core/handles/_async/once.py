@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from konductor_core import flows
-from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, Unavailable
+from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, NotHolder, Unavailable
 from konductor_core.handles._async.locks import AsyncLockHandle
 from konductor_core.handles.asking import for_asker
 from konductor_core.handles.async_lease import AsyncLease, acquiring, check_callback, even_if_interrupted
@@ -153,13 +153,18 @@ class AsyncOnce(AsyncLockHandle):
     @for_asker
     async def fail(self, holder: str | None = None, token: int | None = None, *, reason: str = "") -> None:
         """Fail the run of a holder, and let another holder run it. Raises what `complete` raises."""
-        run = self._own(holder, token)
-        # A run that a retry has released counts too: the program then repeats a call that got no answer.
-        if isinstance(run, AsyncRun) and (run.expires_in or run._retry):  # noqa: SLF001 - our own
+        if run := self._own_run(holder, token):
             await run.fail(reason)
             return
         text = check_text(reason, "reason")
-        await self._run(lambda keys: flows.onces.fail(keys, self.holder_name(holder), token, text))
+        try:
+            await self._run(lambda keys: flows.onces.fail(keys, self.holder_name(holder), token, text))
+        except (LeaseLost, NotHolder):
+            # The program may be repeating a call that got no answer. If the retry has ended its run, that is no loss.
+            ended = self._own(holder, token)
+            if ended is None or not ended._retry or not ended._released:  # noqa: SLF001 - our own
+                raise
+            ended._unlist()  # noqa: SLF001 - our own
 
     def _own_run(self, holder: str | None, token: int | None) -> AsyncRun | None:
         """Return the caller's run while it lasts. A once has one runner, so no other holder can be meant then."""

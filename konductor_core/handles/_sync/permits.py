@@ -27,6 +27,7 @@ from konductor_core.handles.lease import (
 from konductor_core.handles.shares import shares_of
 from konductor_core.handles.taken import Taken, warn_ended_before, warn_nothing_released, warn_other_released
 from konductor_core.settings.callers import asking_thread_or_task
+from konductor_core.values.amounts import mode_of
 from konductor_core.values.clock import boottime
 from konductor_core.values.durations import limit_ms, timeout_ms, to_ms
 from konductor_core.values.identity import Kind
@@ -236,7 +237,7 @@ class PermitHandle(Handle):
         if not isinstance(holder, str | None):
             raise InvalidInput(f"holder {quoted(holder)} is not text: for a new TTL, use renew(ttl=...)")
         ttl_ms = None if ttl is None else self._caller.ttl_ms(ttl)
-        flow = partial(flows.permits.renew, member=self._caller.member, ends_with_pod=ends_with_pod)
+        flow = partial(flows.permits.renew, member=self._caller.member, ends_with_pod=ends_with_pod, by_name=True)
         try:
             state = self._run(lambda keys: flow(keys, self.holder_name(holder), token, ttl_ms))
         except LeaseLost:
@@ -251,8 +252,8 @@ class PermitHandle(Handle):
         The default holder is the client's, else this pod or process. If that has no lease, this releases the newest
         lease that the calling thread or task has acquired through this handle. If there is none, it logs a warning.
 
-        After `Unavailable`, only the release of that lease of the caller goes on in the background, as in
-        `Lease.release`. A call that names a `holder` is not retried.
+        After `Unavailable`, the release goes on in the background as in `Lease.release`, but only if the call
+        can have meant no other lease than that of the caller. A call that names a `holder` is not retried.
         """
         if unknown:
             raise habits.no_keyword(unknown)
@@ -275,9 +276,11 @@ class PermitHandle(Handle):
             outcome = self._release_default_or(own, token)
         except Unavailable as error:
             own._give_up()  # noqa: SLF001 - our own
-            if shares and not own._retry:  # noqa: SLF001 - our own
-                shares.end_in_doubt(own.token)
-            own._retry_release(error, covered)  # noqa: SLF001 - our own
+            # If Redis has answered that the default holder has nothing, `own.release` has started the retry.
+            if not own._retry and self._can_mean_only(own, token):  # noqa: SLF001 - our own
+                if shares:
+                    shares.end_in_doubt(own.token)
+                own._retry_release(error, covered)  # noqa: SLF001 - our own
             raise
         except (KonductorError, GeneratorExit):
             own._give_up()  # noqa: SLF001 - without renewals, the TTL frees the permits
@@ -291,6 +294,15 @@ class PermitHandle(Handle):
         if outcome.was_lost:
             warn_ended_before(own.ref)
         return outcome
+
+    def _can_mean_only(self, own: Lease, token: int | None) -> bool:
+        """Return whether a release without a holder can end no other lease than `own`.
+
+        Beside a permit or a lock for reading, the default holder may have a second lease, which the call ends instead.
+        """
+        is_reader = self.kind is Kind.RWMUTEX and mode_of(own.permits) == "read"
+        is_exclusive = self.kind is not Kind.SEMAPHORE and not is_reader
+        return is_exclusive or token == own.token or own.holder == self.holder_name()
 
     def _release_default_or(self, own: Lease, token: int | None) -> Released:
         """Release the lease of the default holder, or if there is none the caller's `own`."""
