@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from koncli.output.formats import message
 from konductor_core.errors import AlreadyDone, KonductorError, LeaseLost, Unavailable
-from konductor_core.flows.acquisition.permits import released
 from konductor_core.handles._sync.leases import Leases
 from konductor_core.values.clock import boottime
 from konductor_core.values.names import TEXT_MAX
@@ -90,8 +89,8 @@ class FinalCall(ABC):
             if retry := lease._retry:  # noqa: SLF001 - our own
                 answer = lease._driver.run(retry.persist(self._gives_up_at))  # noqa: SLF001 - our own
                 answers.append(answer)
-                if answer and released(answer).was_lost:
-                    self.gone.append(lease.ref)
+                self.outcome = retry.refusal or self.outcome
+        # "Not held" is no evidence of a loss here: the call without an answer may have ended the lease.
         if answers and all(answers):
             self.outcome = RELEASED
 
