@@ -117,7 +117,8 @@ async def test_a_pod_that_need_not_start_alerts_nobody_even_after_the_ttl_of_its
     assert len(samples(replica)) == alerts
     await job(world, None)
     await world.wait(100)
-    assert (samples(replica), len(samples(replica, "konductor_undefined_wait_seconds"))) == ([], alerts)
+    assert [*states(replica).values()] == ["failed"] * alerts
+    assert samples(replica, "konductor_undefined_wait_seconds") == []
 
 
 async def test_the_limit_of_series_keeps_the_failure(world, monkeypatch):
