@@ -29,7 +29,9 @@ RECIPES = [page for page in PAGES if page.startswith("docs/recipes/") and page n
 
 def documents(page: str) -> list[Manifest]:
     """Return the manifests of a page, with a word in place of each expression of Helm or Argo."""
-    texts = [re.sub(r"\{\{.*?\}\}", "x", block.text) for block in blocks(page) if block.language == "yaml"]
+    files = [block for block in blocks(page) if block.language == "yaml"]
+    manifests = [block for block in files if not (block.file or "").endswith("kustomization.yaml")]
+    texts = [re.sub(r"\{\{.*?\}\}", "x", block.text) for block in manifests]
     return [document for text in texts for document in yaml.safe_load_all(text)]
 
 
