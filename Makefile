@@ -93,7 +93,7 @@ verify: $(VENV)/.all tools ## fail if a generated file differs from what the cod
 	$(BIN)/python -m tools.generate --check
 
 test-fast: $(VENV)/.all ## run the quick tests that start no server and no process
-	$(PYTEST) --tier quick -m 'not smoke' --ignore tests/scripts $(PYTEST_ARGS)
+	$(PYTEST) --tier quick -m 'not smoke' --ignore tests/lua $(PYTEST_ARGS)
 
 test-extended: $(VENV)/.all ## run the other tier; what a program is missing for is skipped, unless CI=true
 	$(PYTEST) --tier extended $(PYTEST_ARGS)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import sys
 import warnings
 from importlib import import_module
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from importlib.machinery import ModuleSpec
     from types import ModuleType
 
-__all__ = ["MOVED", "PACKAGE", "keep_former_modules", "moved_name", "warn_renamed"]
+__all__ = ["MOVED", "MOVED_FOLDERS", "PACKAGE", "keep_former_modules", "moved_name", "warn_renamed"]
 
 PACKAGE: Final = "konductor_core."
 _SUBFOLDERS: Final = {
@@ -60,7 +60,7 @@ MOVED: Final = {
     "explaining.deadlock": "explain.live.deadlock",
     "explaining.explanation": "explain.live.explanation",
     "explaining.remedies": "explain.live.remedies",
-    "facts": "gates.facts",
+    "facts": "conditions.facts",
     "handles.async_barrier": "handles._async.latches",
     "handles.async_base": "handles._async.base",
     "handles.async_latches": "handles._async.latches",
@@ -88,9 +88,19 @@ MOVED: Final = {
 }
 """Former module → the present one, both below `konductor_core`."""
 
+MOVED_FOLDERS: Final = {
+    "drivers.tasks": "drivers.asyncio_runtime",
+    "drivers.threads": "drivers.thread_runtime",
+    "gates": "conditions",
+    "supervision": "rule_flows",
+    "work": "rules",
+    "work.conditions": "rules.wait_for",
+}
+"""Former folder → the present one. The former path of a module in it works as long as the module keeps its name."""
+
 RENAMED: Final = {
     "amounts": {"SHARES": "values.amounts:MODE_PERMITS"},
-    "annotations": {"GATES_FROM": "gates.evaluate:GATES_FROM"},
+    "annotations": {"GATES_FROM": "conditions.evaluate:GATES_FROM"},
     "controller.pod_permits": {"PodPermits": "controller.pods.waiting.parked_requests:ParkedRequests"},
     "controller.reclaim": {"LostLeases": "controller.pods.holding.lost_leases:LostLeases"},
     "controller.view": {"Key": "values.identity:ObjectRef"},
@@ -132,21 +142,40 @@ def moved_name(former: str, name: str, *modules: str) -> object:
 class _FormerModules:
     """The finder and loader of a package's former modules. Python asks it only for modules that have no file."""
 
-    def __init__(self, package: str, moved: Mapping[str, str]) -> None:
-        self._present = {package + former: package + present for former, present in moved.items()}
+    def __init__(self, package: str, modules: Mapping[str, str], folders: Mapping[str, str]) -> None:
+        self._modules = {package + former: package + present for former, present in modules.items()}
+        self._folders = {package + former: package + present for former, present in folders.items()}
+
+    def _present_name(self, former: str) -> str | None:
+        """Return the present name of the module `former`, or None if that is no former module."""
+        if former in self._modules:
+            return self._modules[former]
+        folders = [folder for folder in self._folders if f"{former}.".startswith(f"{folder}.")]
+        if not folders:
+            return None
+        from importlib.util import find_spec
+
+        # The innermost folder counts: `work.conditions` has not moved along with `work`.
+        folder = max(folders, key=len)
+        present = self._folders[folder] + former.removeprefix(folder)
+        try:
+            return present if find_spec(present) else None
+        except ModuleNotFoundError:  # the parent of `present` is no package
+            return None
 
     def find_spec(self, name: str, _path: object, _target: object = None) -> ModuleSpec | None:
-        if name not in self._present:
+        if self._present_name(name) is None:
             return None
         from importlib.util import spec_from_loader
 
-        return spec_from_loader(name, self, is_package=True)  # type: ignore[arg-type]  # importlib.abc is slow to import
+        # This class does not derive from `Loader`, because importlib.abc is slow to import.
+        return spec_from_loader(name, self, is_package=True)  # type: ignore[arg-type]
 
     def create_module(self, _spec: ModuleSpec) -> None:
         """Let Python create an empty module."""
 
     def exec_module(self, module: ModuleType) -> None:
-        present = import_module(self._present[module.__name__])
+        present = import_module(cast("str", self._present_name(module.__name__)))
         warn_renamed(module.__name__, "the names in konductor_core" if "._" in present.__name__ else present.__name__)
         kept = {"__all__", "__getattr__"}
         vars(module).update({name: each for name, each in vars(present).items() if name[0] != "_" or name in kept})
@@ -157,6 +186,8 @@ class _FormerModules:
             setattr(module, name, getattr(import_module(PACKAGE + path), present_name))
 
 
-def keep_former_modules(package: str = PACKAGE, moved: Mapping[str, str] = MOVED) -> None:
+def keep_former_modules(
+    package: str = PACKAGE, moved: Mapping[str, str] = MOVED, folders: Mapping[str, str] = MOVED_FOLDERS
+) -> None:
     """Let `import` find modules by their former names. `package` ends with a dot."""
-    sys.meta_path.append(_FormerModules(package, moved))
+    sys.meta_path.append(_FormerModules(package, moved, folders))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from textwrap import fill
 from typing import Final
 
-from konductor_core.gates.evaluate import GATES_FROM
+from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.pods.annotations import ENABLED_LABEL, Annotation
 from konductor_core.values.guests import SHARED_WITH
 

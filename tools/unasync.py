@@ -21,7 +21,7 @@ FOLDERS: Final = {
 WORDS: Final = (
     (r"\b_async\b", "_sync"),
     (r"\.async_(?=lease|limits)", "."),
-    (r"drivers\.tasks", "drivers.threads"),
+    (r"drivers\.asyncio_runtime", "drivers.thread_runtime"),
     (r"\bASYNCIO\b", "THREADS"),
     (r"konductor_core\.aio", "konductor_core.client"),
     (r"\bAsync(?=[A-Z])", ""),

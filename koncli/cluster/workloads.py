@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.templates import templates_in
 from konductor_core.flows.reading.obstacles import Obstacle, printable
-from konductor_core.work.lifecycle.refusals import EVENTS, Refusal, lacks_pods, latest_refusals, workload_id
+from konductor_core.rules.lifecycle.refusals import EVENTS, Refusal, lacks_pods, latest_refusals, workload_id
 
 if TYPE_CHECKING:
     from koncli.cluster.connection import Cluster

@@ -15,7 +15,7 @@ from konductor_core.storage import administration, keys
 
 if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
-    from konductor_core.drivers.threads.connection import Connection
+    from konductor_core.drivers.thread_runtime.connection import Connection
 
 REQUIRED: Final = ("EXISTS", "SCARD")
 """The commands without which the controller does not work, and which users of namespaces do not have."""

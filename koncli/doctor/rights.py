@@ -21,7 +21,7 @@ from konductor_core.values.identity import Kind
 
 if TYPE_CHECKING:
     from koncli.doctor.probe import Probe
-    from konductor_core.drivers.threads.connection import Connection
+    from konductor_core.drivers.thread_runtime.connection import Connection
 
 TRIED: Final = (
     *("unlink K", "set K 1 PX 60000", "incr K", "get K", "type K", "persist K", "pexpireat K 9999999999999"),

@@ -228,7 +228,7 @@ def _met(status: GateStatus) -> str:
 
 
 def _gate_fields(status: GateStatus) -> Fields:
-    from konductor_core.gates.evaluate import present_state  # slow to import
+    from konductor_core.conditions.evaluate import present_state  # slow to import
 
     timeout = status.spec.timeout_ms
     return [

@@ -11,9 +11,9 @@ from koncli.rerun.jobs import last_attempt
 from koncli.rerun.plan import ROLLBACK, Reset, has_succeeded, make_plan
 from koncli.rerun.restarts import is_superseded
 from koncli.rerun.victims import is_gated, was_superseded
+from konductor_core.conditions.evaluate import references
 from konductor_core.errors import Denied, NotFound
 from konductor_core.explain.live.sentences import named
-from konductor_core.gates.evaluate import references
 from konductor_core.models import GateStatus, WaitGroupStatus
 from konductor_core.values.identity import Kind, ObjectRef
 

@@ -7,12 +7,15 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from konductor_core.check.commands import steps_of
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.conditions.selections import is_of_run
 from konductor_core.errors import InvalidInput
-from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.selections import is_of_run
 from konductor_core.models.wait_conditions import JobSelector
 from konductor_core.pods.annotations import DONE_INDEXES, PREFIX, WORK, Annotation
 from konductor_core.pods.coordination import Coordination
+from konductor_core.rules.arrivals.attempts import called
+from konductor_core.rules.arrivals.jobs import pod_of, ranges_of, ranges_text
+from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import (
@@ -25,9 +28,6 @@ from konductor_core.values.kube_objects import (
     moment_ms,
 )
 from konductor_core.values.selectors import selects
-from konductor_core.work.arrivals.attempts import called
-from konductor_core.work.arrivals.jobs import pod_of, ranges_of, ranges_text
-from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED, cron_job_of, in_zone, job_name, work_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence

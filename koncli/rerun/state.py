@@ -20,13 +20,13 @@ from konductor_core.flows.protocol.objects import events
 from konductor_core.flows.reading.scenes import LATEST_READ, read_hosts, read_scene
 from konductor_core.flows.reading.snapshots import READERS, read_barrier, read_keys, read_waitgroup
 from konductor_core.models import GateStatus, PermitStatus
+from konductor_core.rules.schedules import cron_job_of
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.guests import holder_in
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_core.values.names import check_key, check_name
-from konductor_core.work.schedules import cron_job_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -14,11 +14,11 @@ from konductor_core.errors import Failed, Superseded, WaitTimeout
 from konductor_core.explain.live.reruns import Verdict, Work, may_run_again
 from konductor_core.models import MutexStatus
 from konductor_core.pods.annotations import ACQUIRER, INIT_DONE, RELEASER, SCHEDULING_GATE
+from konductor_core.rules.arrivals.attempts import called, exit_of, is_superseded
+from konductor_core.rules.schedules import scheduled_time
 from konductor_core.values import legacy
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod, command_of, is_own_container, moment_ms
-from konductor_core.work.arrivals.attempts import called, exit_of, is_superseded
-from konductor_core.work.schedules import scheduled_time
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from koncli.rerun.jobs import last_attempt
+from konductor_core.conditions.selections import is_of_run
 from konductor_core.errors import Denied
-from konductor_core.gates.selections import is_of_run
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

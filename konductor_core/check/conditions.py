@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from konductor_core.check.findings import finding
 from konductor_core.check.latches import VERBS, awaited_objects, generated_name
+from konductor_core.conditions.evaluate import GATES_FROM, may_look, reference_of
+from konductor_core.conditions.exclusions import exclude_each_other
 from konductor_core.explain.live.sentences import counted
-from konductor_core.gates.evaluate import GATES_FROM, may_look, reference_of
-from konductor_core.gates.exclusions import exclude_each_other
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.wait_conditions import FINISHED, JobSelector, StatusField, is_in_redis
 from konductor_core.pods.annotations import Annotation

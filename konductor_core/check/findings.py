@@ -10,7 +10,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.check.reach import Assumed, Reach
-from konductor_core.gates.cycles import CycleSearch
+from konductor_core.conditions.cycles import CycleSearch
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

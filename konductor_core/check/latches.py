@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.check.commands import PROGRAM
 from konductor_core.check.findings import cycle_from, finding, without_dead_ends
 from konductor_core.check.reach import cap, share
+from konductor_core.conditions.evaluate import reference_of, references
 from konductor_core.explain.live.sentences import counted, named
-from konductor_core.gates.evaluate import reference_of, references
 from konductor_core.models import BarrierSpec, GateSpec
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.identity import Kind

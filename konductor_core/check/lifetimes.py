@@ -9,7 +9,7 @@ from konductor_core.check.findings import finding
 from konductor_core.check.selectors import JobWait
 from konductor_core.check.tools import ARGO_CD, HELM, tools_of
 from konductor_core.check.wait_for import TTL, WITH_REVISIONS
-from konductor_core.gates.wait_for import is_remembered
+from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.models.wait_conditions import JobSelector
 from konductor_core.pods.annotations import Annotation
 

@@ -10,7 +10,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from konductor_core.gates.evaluate import reference_of
+from konductor_core.conditions.evaluate import reference_of
 from konductor_core.models import BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.gate import STATES
 from konductor_core.models.wait_conditions import FINISHED

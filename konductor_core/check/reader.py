@@ -14,8 +14,8 @@ from konductor_core.check.selectors import Selections
 from konductor_core.check.steps import Step, planned, release
 from konductor_core.check.templates import REPLICATED, PodTemplate, job_labels, pod_counts, templates_in
 from konductor_core.check.workloads import Workload
+from konductor_core.conditions.evaluate import reference_of
 from konductor_core.errors import InvalidInput
-from konductor_core.gates.evaluate import reference_of
 from konductor_core.models.manifests import Manifest
 from konductor_core.pods.added_metadata import JOB_NAME_LABELS
 from konductor_core.pods.annotations import Annotation

@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from konductor_core.check.templates import JOB_MAKERS
+from konductor_core.conditions.selections import is_of_run
 from konductor_core.explain.live.sentences import counted
-from konductor_core.gates.selections import is_of_run
 from konductor_core.models.wait_conditions import FINISHED, JobSelector
 from konductor_core.pods.added_metadata import JOB_NAME_LABELS
 from konductor_core.values.selectors import selects

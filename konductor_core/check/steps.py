@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
-from konductor_core.gates.evaluate import reference_of
+from konductor_core.conditions.evaluate import reference_of
 from konductor_core.pods.annotation_values import PLACEHOLDER
 from konductor_core.pods.annotations import ACQUIRES, ARRIVES, WAITS, Annotation
 from konductor_core.pods.coordination import Arrive, Coordination, Wait

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.check.doubts import Doubt
 from konductor_core.check.findings import finding
-from konductor_core.gates.selections import is_of_run
+from konductor_core.conditions.selections import is_of_run
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import StatusField
 from konductor_core.pods.annotations import Annotation

@@ -9,7 +9,7 @@ from redis.exceptions import RedisError
 from konductor_core.drivers._sync.waits import Session
 from konductor_core.drivers.failures import is_unsupported
 from konductor_core.drivers.retries import Attempts
-from konductor_core.drivers.threads.runtime import sleep
+from konductor_core.drivers.thread_runtime.runtime import sleep
 from konductor_core.flows.protocol.steps import RESUBSCRIBED, Command, Listen
 from konductor_core.values.clock import boottime
 from konductor_core.values.identity import Kind

@@ -11,7 +11,7 @@ from functools import wraps
 from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Protocol, Self, TypeVar, cast
 
-from konductor_core.drivers.tasks.runtime import AsyncFlag, check_callback, finish, outlast
+from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag, check_callback, finish, outlast
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT

@@ -12,9 +12,9 @@ from functools import partial, wraps
 from math import inf
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
 
-from konductor_core.drivers.threads.poller import poll
-from konductor_core.drivers.threads.runtime import Flag, check_callback, spawn
-from konductor_core.drivers.threads.watches import Watch
+from konductor_core.drivers.thread_runtime.poller import poll
+from konductor_core.drivers.thread_runtime.runtime import Flag, check_callback, spawn
+from konductor_core.drivers.thread_runtime.watches import Watch
 from konductor_core.errors import KonductorError, LeaseLost, Unavailable
 from konductor_core.flows.acquisition import conflicts, leases, max_hold, permits
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT

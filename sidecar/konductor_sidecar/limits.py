@@ -7,7 +7,7 @@ from functools import partial
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from konductor_core.drivers.threads.runtime import Background
+from konductor_core.drivers.thread_runtime.runtime import Background
 from konductor_core.values.clock import boottime
 
 if TYPE_CHECKING:

@@ -13,9 +13,9 @@ from unittest.mock import Mock
 import pytest
 
 from koncli.cluster.kubectl import _communicate
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.flows.maintenance import election
 from konductor_core.flows.reading import gated_pods
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.storage import acl
 from tests.cli import redis_pods
 from tests.cli.conftest import cli_on

@@ -7,7 +7,7 @@ from math import inf
 
 import pytest
 
-from konductor_core.drivers.threads.runtime import Background
+from konductor_core.drivers.thread_runtime.runtime import Background
 from konductor_core.values.clock import boottime
 from tests.support.servers import until
 

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor, LeaseLost, Unavailable, WouldBlock
-from konductor_core.drivers.threads import poller
+from konductor_core.drivers.thread_runtime import poller
 from konductor_core.flows.acquisition.release_retries import ReleaseRetry
 from konductor_core.flows.protocol.steps import Sleep
 from konductor_core.settings.config import Settings

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core import AsyncKonductor, Konductor
-from konductor_core.drivers.threads.poller import poll
+from konductor_core.drivers.thread_runtime.poller import poll
 from konductor_core.errors import LeaseLost
 from konductor_core.flows.acquisition.leases import ENDED
 from tests.support.proxy import Proxy

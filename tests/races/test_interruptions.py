@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from konductor_core.drivers.threads.connection import Connection
+from konductor_core.drivers.thread_runtime.connection import Connection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

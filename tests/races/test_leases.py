@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from konductor_core.client import Konductor
-from konductor_core.drivers.threads import poller
+from konductor_core.drivers.thread_runtime import poller
 from konductor_core.errors import LeaseLost, NotHolder, Unavailable
 from konductor_core.flows.acquisition import leases
 from konductor_core.flows.acquisition.permits import Released

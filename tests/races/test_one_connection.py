@@ -6,7 +6,7 @@ from contextlib import contextmanager
 import pytest
 
 from konductor_core import Konductor
-from konductor_core.drivers.threads import subscriptions
+from konductor_core.drivers.thread_runtime import subscriptions
 from konductor_core.flows.opening import latches
 from tests.support.proxy import Proxy
 from tests.support.servers import until

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.lua.audit import keys_without_ttl
 from tests.races.conftest import NAMESPACE
 from tests.races.victims import FOREVER_MS, holder_of, victim_among
-from tests.scripts.audit import keys_without_ttl
 from tests.support.checker import LATE_MS, Rules, check_permits
 from tests.support.clocks import AgeingClock
 from tests.support.history import Event, server_ms, stream_of

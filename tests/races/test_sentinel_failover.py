@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from konductor_core import AsyncKonductor, Konductor, WouldBlock
-from konductor_core.drivers.threads.runtime import Flag
+from konductor_core.drivers.thread_runtime.runtime import Flag
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings
 from konductor_core.values.durations import HOUR

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from konductor_core import LeaseLost
+from konductor_core.conditions.evaluate import judge
 from konductor_core.flows import holds
 from konductor_core.flows.opening import gates
-from konductor_core.gates.evaluate import judge
 from tests.releases.comparing import lost
 from tests.releases.programs import RUN, k, koncli, new_pod, old
 from tests.support.servers import until

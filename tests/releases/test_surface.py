@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
+import konductor_core
 from konductor_core import AsyncKonductor, Konductor, NotFound
-from konductor_core.deprecated import MOVED
+from konductor_core.deprecated import MOVED, MOVED_FOLDERS
 from tools.surface import cluster, library, outputs, programs
 from tools.surface.entries import as_text, listed
 
@@ -35,6 +36,40 @@ def warns_of_its_move(name):
 
 def test_every_former_module_warns():
     assert [name for name in MOVED if not warns_of_its_move(name)] == []
+
+
+@pytest.mark.parametrize(
+    "former, present, name",
+    [
+        ("work", "rules", None),
+        ("work.lifecycle.decisions", "rules.lifecycle.decisions", "judge_start"),
+        ("work.conditions.records", "rules.wait_for.records", "WaitRecord"),
+        ("gates.evaluate", "conditions.evaluate", "GATES_FROM"),
+        ("supervision.superseded", "rule_flows.superseded", "are_superseded"),
+        ("drivers.tasks.runtime", "drivers.asyncio_runtime.runtime", None),
+        ("drivers.threads.runtime", "drivers.thread_runtime.runtime", None),
+    ],
+)
+def test_a_module_of_a_moved_folder_has_its_former_path(former, present, name):
+    sys.modules.pop(f"konductor_core.{former}", None)
+    with pytest.warns(DeprecationWarning, match="is deprecated: use") as caught:
+        module = importlib.import_module(f"konductor_core.{former}")
+    assert str(caught[-1].message) == f"konductor_core.{former} is deprecated: use konductor_core.{present}"
+    if name:
+        assert getattr(module, name) is getattr(importlib.import_module(f"konductor_core.{present}"), name)
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+@pytest.mark.parametrize("name", ["work.absent", "workers", "gates.evaluate.absent"])
+def test_a_module_that_never_existed_is_not_found_under_its_own_name(name):
+    with pytest.raises(ModuleNotFoundError, match=f"No module named 'konductor_core.{name}'"):
+        importlib.import_module(f"konductor_core.{name}")
+
+
+def test_no_module_has_taken_the_path_of_a_former_one():
+    root = Path(konductor_core.__file__).parent
+    paths = [root / name.replace(".", "/") for name in (*MOVED, *MOVED_FOLDERS)]
+    assert [path for path in paths if path.with_suffix(".py").exists() or (path / "__init__.py").exists()] == []
 
 
 INTERNAL = {

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 
 from konductor_core.pods.annotations import KEEPER
-from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_sidecar import losses
-from tests.core.work.bodies import exited, pod_body
+from tests.core.rules.bodies import exited, pod_body
 
 
 @pytest.mark.parametrize(

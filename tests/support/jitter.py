@@ -21,7 +21,7 @@ import pytest
 from konductor_core.controller import main
 from konductor_core.controller.controller import Controller
 from konductor_core.controller.leader import Leader
-from konductor_core.drivers.tasks.connection import AsyncConnection
+from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
 from konductor_core.kube_client import KubernetesClient
 
 __all__ = ["Jitter"]

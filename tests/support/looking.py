@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from konductor_core.conditions.evaluate import judge, references
+from konductor_core.conditions.facts import Fact, fact_of
 from konductor_core.flows.opening import gates
 from konductor_core.flows.reading import snapshots
-from konductor_core.gates.evaluate import judge, references
-from konductor_core.gates.facts import Fact, fact_of
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef
 

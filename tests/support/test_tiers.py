@@ -31,7 +31,7 @@ def test_an_unmarked_test_fails_at_what_it_starts(start):
 
 @pytest.mark.server
 def test_only_rules_lua_functions_and_smoke_tests_are_quick():
-    quick = ["tests/flows/test_leases.py", "tests/scripts/test_bound_leases.py"]
+    quick = ["tests/flows/test_leases.py", "tests/lua/test_bound_leases.py"]
     others = ["tests/docs/test_links.py", "tests/library/test_shares.py", "tests/webhook/test_program.py"]
     command = [sys.executable, "-m", "pytest", "--tier=quick", "--collect-only", "--quiet", *quick, *others]
     listed = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()

@@ -26,7 +26,7 @@ OTHER_SUITES: Final = ("e2e", "faults", "images", "recipes")
 """Suites in neither tier. They run only when they are named, as their own targets of the Makefile do."""
 EXTENDED_FIXTURES: Final = frozenset({"chromium", "past", "redis_server"})
 """A test that uses the browser, an earlier release or the second server is extended wherever it is."""
-_LUA: Final = Path(__file__).parents[1] / "scripts"
+_LUA: Final = Path(__file__).parents[1] / "lua"
 _MANUAL: Final = Path(__file__).parents[1] / "docs"
 _MUST_START_NOTHING: Final = pytest.StashKey[bool]()
 _MARKS_MODULE: Final = re.compile(r"^pytestmark = (?:.|\n )*\bpytest\.mark\.extended\b(?!\()", re.MULTILINE)

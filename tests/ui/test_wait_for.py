@@ -6,9 +6,9 @@ import pytest
 
 from koncli.ui.state import State
 from koncli.ui.views import pipeline
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.values.origins import Origin, PastWait
 from konductor_core.values.results import Result
 from tests.core.explain.live.given import check

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.observability.monitoring import Metrics
-from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.models.crd_schema import crds
 from konductor_core.pods import annotations as marks
 from konductor_core.values.guests import SHARED_WITH

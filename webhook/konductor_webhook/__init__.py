@@ -8,6 +8,5 @@ _FOLDERS = {
     "server": "app budget configuration rotation serve",
     "validation": "objects sharing templates",
 }
-keep_former_modules(
-    f"{__name__}.", {name: f"{folder}.{name}" for folder, names in _FOLDERS.items() for name in names.split()}
-)
+_MOVED = {name: f"{folder}.{name}" for folder, names in _FOLDERS.items() for name in names.split()}
+keep_former_modules(f"{__name__}.", _MOVED, folders={})

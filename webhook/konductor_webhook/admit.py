@@ -20,7 +20,7 @@ from konductor_webhook.validation.objects import check_deletion, check_object, r
 from konductor_webhook.validation.templates import TEMPLATES, inspect, misplaced
 
 if TYPE_CHECKING:
-    from konductor_core.gates.cycles import CycleSearch
+    from konductor_core.conditions.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
     from konductor_webhook.injection.containers import Defaults

@@ -12,13 +12,13 @@ from konductor_core.errors import BelowZero, KonductorError
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.opening import barriers
 from konductor_core.flows.protocol.objects import resolve
+from konductor_core.rule_flows.superseded import are_superseded, with_followers
+from konductor_core.rules.arrivals import jobs
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.roster import Times, roster
 from konductor_core.storage.keys import ObjectKeys
-from konductor_core.supervision.superseded import are_superseded, with_followers
 from konductor_core.values.durations import EXIST_TIMEOUT
 from konductor_core.values.identity import Kind
-from konductor_core.work.arrivals import jobs
-from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.arrivals.roster import Times, roster
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -27,9 +27,9 @@ if TYPE_CHECKING:
     from koncli.local.pods.pod import Pod
     from koncli.local.workloads.jobs import Job
     from konductor_core import AsyncKonductor
+    from konductor_core.rules.arrivals.attempts import ArrivalTarget
+    from konductor_core.rules.arrivals.participants import Entry
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.arrivals.attempts import ArrivalTarget
-    from konductor_core.work.arrivals.participants import Entry
 
 
 class LocalArrivals:

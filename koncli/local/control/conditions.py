@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.wait_for import ended_waits, has_changed, unmet_conditions
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.facts import Fact
-from konductor_core.gates.wait_for import ended_waits, has_changed, unmet_conditions
 from konductor_core.models.wait_conditions import JobSelector, StatusField
-from konductor_core.supervision.condition_keys import resolve_and_create_keys
+from konductor_core.rule_flows.condition_keys import resolve_and_create_keys
 from konductor_core.values.identity import ObjectRef
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from koncli.local.pipeline import LocalCluster
     from koncli.local.pods.pod import Pod
     from konductor_core import AsyncKonductor
-    from konductor_core.gates.wait_for import Unmet
+    from konductor_core.conditions.wait_for import Unmet
 
 _UNJUDGED: Final = "leave this condition out of local runs"
 

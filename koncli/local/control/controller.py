@@ -14,10 +14,10 @@ from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows.protocol.objects import resolve
 from konductor_core.flows.reading import origins
 from konductor_core.pods.annotations import LEASE_LOST
+from konductor_core.rules.lifecycle import pods
+from konductor_core.rules.lifecycle.decisions import stop_after_loss
 from konductor_core.values.durations import to_text
 from konductor_core.values.identity import Kind
-from konductor_core.work.lifecycle import pods
-from konductor_core.work.lifecycle.decisions import stop_after_loss
 from konductor_webhook.injection.containers import VOLUME_NAME
 
 if TYPE_CHECKING:

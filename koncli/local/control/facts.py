@@ -6,18 +6,18 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from koncli.local.control.bodies import job_body, pod_body, replicas_body
+from konductor_core.conditions.facts import FACTS, NO_ENDPOINTS, Fact, endpoints_fact, fact_of, service_fact
+from konductor_core.conditions.selections import is_of_run, selection_fact
 from konductor_core.errors import InvalidInput, NotFound
 from konductor_core.flows.reading import snapshots
-from konductor_core.gates.facts import FACTS, NO_ENDPOINTS, Fact, endpoints_fact, fact_of, service_fact
-from konductor_core.gates.selections import is_of_run, selection_fact
 from konductor_core.models.gate import STATES
+from konductor_core.rule_flows.superseded import workload_fact
+from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.storage.keys import ObjectKeys
-from konductor_core.supervision.superseded import workload_fact
 from konductor_core.values.durations import HEARTBEAT
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.selectors import selects
-from konductor_core.work.arrivals.attempts import Attempt
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

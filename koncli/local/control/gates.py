@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Final
 
 from koncli.local.control.facts import RunFacts
 from koncli.local.control.objects import KEYS, RETRY_S
+from konductor_core.conditions.evaluate import is_news, judge, references
 from konductor_core.errors import NotFound, Unavailable
 from konductor_core.flows.opening import gates
-from konductor_core.gates.evaluate import is_news, judge, references
 from konductor_core.models import GateStatus
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind, ObjectRef

@@ -10,12 +10,12 @@ from koncli.local.control.bodies import job_body, pod_body
 from konductor_core.errors import InvalidInput, NotFound, Unavailable
 from konductor_core.flows import holds
 from konductor_core.flows.reading.snapshots import READERS
+from konductor_core.rule_flows import superseded
+from konductor_core.rules.arrivals import jobs
+from konductor_core.rules.lifecycle import decisions, pods
 from konductor_core.storage.keys import ObjectKeys
-from konductor_core.supervision import superseded
 from konductor_core.values.holds import HoldEnd
 from konductor_core.values.identity import Kind, ObjectRef
-from konductor_core.work.arrivals import jobs
-from konductor_core.work.lifecycle import decisions, pods
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

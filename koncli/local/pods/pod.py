@@ -30,9 +30,9 @@ if TYPE_CHECKING:
     from koncli.local.pods.podspec import Container, PodSpec
     from koncli.local.pods.values import Identity
     from koncli.local.pods.volumes import PodVolumes
-    from konductor_core.gates.wait_for import Unmet
+    from konductor_core.conditions.wait_for import Unmet
+    from konductor_core.rules.lifecycle.decisions import Stop
     from konductor_core.values.origins import PastWait
-    from konductor_core.work.lifecycle.decisions import Stop
 
 LAST_LINES = 12
 """Lines of output kept per container, to show why it failed."""

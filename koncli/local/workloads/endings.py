@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.selections import is_of_run
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.conditions.selections import is_of_run
 from konductor_core.models.gate import WORKLOADS
 from konductor_core.models.wait_conditions import FINISHED
 from konductor_core.values.selectors import is_selector, selects
@@ -13,7 +13,7 @@ from konductor_core.values.selectors import is_selector, selects
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from konductor_core.gates.wait_for import Unmet
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.models import Condition
     from konductor_core.values.identity import ObjectRef
 

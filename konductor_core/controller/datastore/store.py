@@ -32,7 +32,7 @@ from konductor_core.values.names import check_name
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 
-    from konductor_core.drivers.tasks.connection import AsyncConnection
+    from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
     from konductor_core.flows.protocol.objects import Defined
     from konductor_core.flows.protocol.steps import Flow
     from konductor_core.flows.reading.snapshots import KeysStatus

@@ -10,25 +10,25 @@ from collections import Counter, defaultdict
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions import evaluate as gates
+from konductor_core.conditions.facts import FACTS, Fact, fact_of
 from konductor_core.controller.watches.gate_subjects import GateSubjects
 from konductor_core.controller.watches.listeners import notify
 from konductor_core.errors import InvalidInput, Unavailable
-from konductor_core.gates import evaluate as gates
-from konductor_core.gates.facts import FACTS, Fact, fact_of
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import COORDINATED_LABEL
-from konductor_core.supervision.superseded import are_superseded, fact_and_fatal_waits, job_fact_and_fatal_waits
+from konductor_core.rule_flows.superseded import are_superseded, fact_and_fatal_waits, job_fact_and_fatal_waits
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.wait_for.jobs import SeenJob
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.selectors import is_selector
-from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.conditions.jobs import SeenJob
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 
+    from konductor_core.conditions.selections import KnownJob
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.watches.view import Namespace, Pod, View
-    from konductor_core.gates.selections import KnownJob
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.values.api_kinds import ApiKind
 

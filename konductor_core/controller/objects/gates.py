@@ -9,24 +9,24 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final, cast
 
+from konductor_core.conditions import evaluate as gates
+from konductor_core.conditions.cycles import CycleSearch
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.objects.projection import Problem
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.opening.gates import evaluate, in_run, recheck
 from konductor_core.flows.reading.snapshots import read_keys
-from konductor_core.gates import evaluate as gates
-from konductor_core.gates.cycles import CycleSearch
 from konductor_core.models import GateStatus
 from konductor_core.values.identity import Kind, ObjectRef
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from konductor_core.conditions.facts import Fact
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.objects.fact_reader import FactReader
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.view import View
-    from konductor_core.gates.facts import Fact
     from konductor_core.models import GateSpec
     from konductor_core.models.objects import Status
 

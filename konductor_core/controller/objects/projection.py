@@ -9,8 +9,8 @@ import json
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.conditions.evaluate import present_state
 from konductor_core.explain.live.past_failures import is_past_failure
-from konductor_core.gates.evaluate import present_state
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.crd_schema import LEFT_OUT
 from konductor_core.models.gate import GateStatus

@@ -11,9 +11,9 @@ from konductor_core.values.durations import SECOND
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from konductor_core.gates.wait_for import Unmet
+    from konductor_core.conditions.wait_for import Unmet
+    from konductor_core.rules.lifecycle.pods import Pod
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["Series", "longest_waits"]
 

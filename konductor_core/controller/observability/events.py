@@ -20,7 +20,7 @@ from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.flows.protocol import objects
 from konductor_core.kube_client import ApiError, Conflict, Forbidden, KubernetesClient, Missing, api_version
 from konductor_core.pods.annotations import CONTROLLER
-from konductor_core.supervision.superseded import are_superseded
+from konductor_core.rule_flows.superseded import are_superseded
 from konductor_core.values.durations import MINUTE, rfc3339, to_text
 from konductor_core.values.identity import Kind, ObjectRef
 

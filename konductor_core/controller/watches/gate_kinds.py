@@ -7,8 +7,8 @@ import logging
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.facts import Fact
 from konductor_core.errors import did_you_mean
-from konductor_core.gates.facts import Fact
 from konductor_core.kube_client import ApiError, Forbidden
 from konductor_core.values.api_kinds import ApiKind
 

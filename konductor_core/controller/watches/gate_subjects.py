@@ -8,15 +8,15 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from konductor_core.conditions.facts import FACTS, Fact, service_fact
+from konductor_core.conditions.services import SERVICE_NAME, EndpointSlice, with_endpoints
 from konductor_core.controller.watches.gate_kinds import GateKinds
 from konductor_core.controller.watches.reflector import NamespaceReflectors
 from konductor_core.controller.watches.view import GateSubject, Table
-from konductor_core.gates.facts import FACTS, Fact, service_fact
-from konductor_core.gates.services import SERVICE_NAME, EndpointSlice, with_endpoints
 from konductor_core.kube_client import ApiError, Scope
+from konductor_core.rules.wait_for.subjects import subject_fact
 from konductor_core.values.api_kinds import ApiKind
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.work.conditions.subjects import subject_fact
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection

@@ -8,23 +8,23 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
+from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.watches.listeners import notify
-from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.models import SPECS
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import CONTROLLER, FALSE, MIRROR_LABEL, TRUE, Annotation
+from konductor_core.rules.lifecycle.pods import Pod
+from konductor_core.rules.wait_for.jobs import SeenJob
+from konductor_core.rules.wait_for.revisions import template_of
+from konductor_core.rules.wait_for.subjects import subject_fact
+from konductor_core.rules.wait_for.waiters import Template
 from konductor_core.values.guests import SHARED_WITH, listed
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.installation import ID_NAMESPACE
 from konductor_core.values.kube_objects import KubeObject, moment_ms
-from konductor_core.work.conditions.jobs import SeenJob
-from konductor_core.work.conditions.revisions import template_of
-from konductor_core.work.conditions.subjects import subject_fact
-from konductor_core.work.conditions.waiters import Template
-from konductor_core.work.lifecycle.pods import Pod
 
 if TYPE_CHECKING:
-    from konductor_core.gates.facts import Fact
+    from konductor_core.conditions.facts import Fact
     from konductor_core.models import Spec
 
 __all__ = ["GateSubject", "Namespace", "Pod", "Resource", "Table", "View", "moment_ms"]

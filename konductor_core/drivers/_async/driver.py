@@ -10,9 +10,9 @@ from redis.exceptions import MovedError, RedisError
 
 from konductor_core.drivers._async.routing import servers_of
 from konductor_core.drivers._async.waits import AsyncSession
+from konductor_core.drivers.asyncio_runtime.runtime import AsyncLocal, call_back, check_callback, finish, sleep
 from konductor_core.drivers.failures import is_full, is_moving
 from konductor_core.drivers.retries import Attempts, call_timeout
-from konductor_core.drivers.tasks.runtime import AsyncLocal, call_back, check_callback, finish, sleep
 from konductor_core.drivers.topology.deployment import Deployment
 from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows.protocol.steps import NO_FAILOVER, Call, Clock, Command, Report, Undo, Warn
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers._async.routing import AsyncServers
     from konductor_core.drivers._async.server import AsyncServer
+    from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag
     from konductor_core.drivers.clients import ClientDescription
     from konductor_core.drivers.credentials import CredentialProvider
-    from konductor_core.drivers.tasks.runtime import AsyncFlag
     from konductor_core.flows.protocol.steps import Answer, Flow, Notify
     from konductor_core.settings.config import Settings
 

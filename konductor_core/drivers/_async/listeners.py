@@ -20,8 +20,8 @@ from weakref import WeakSet
 import redis
 from redis.exceptions import RedisError, ResponseError
 
+from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag
 from konductor_core.drivers.failures import is_full
-from konductor_core.drivers.tasks.runtime import AsyncFlag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, SERVER_GRACE
 from konductor_core.errors import KonductorError
 from konductor_core.flows.acquisition.listeners import listen_call, stay_call
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers._async.pool import AsyncConnectionPool
     from konductor_core.drivers._async.turns import AsyncTurns
-    from konductor_core.drivers.tasks.connection import AsyncConnection
+    from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
     from konductor_core.flows.protocol.steps import Block, Call
 
 __all__ = ["AsyncListeners", "AsyncMailbox"]

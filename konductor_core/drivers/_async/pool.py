@@ -14,10 +14,10 @@ import redis
 from redis.exceptions import RedisError, ResponseError
 
 from konductor_core.drivers._async.sentinels import AsyncSentinels
+from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
+from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground, AsyncFlag
 from konductor_core.drivers.eviction import INFO, is_unchecked, warn_of_eviction
 from konductor_core.drivers.failures import is_full
-from konductor_core.drivers.tasks.connection import AsyncConnection
-from konductor_core.drivers.tasks.runtime import AsyncBackground, AsyncFlag
 from konductor_core.drivers.topology.open_files import end_reservation, reserve_file
 from konductor_core.drivers.topology.pools import Lender
 from konductor_core.values.clock import boottime

@@ -10,7 +10,7 @@ from redis.exceptions import MovedError, RedisError, ResponseError
 from konductor_core.drivers._async.pool import AsyncConnectionPool
 from konductor_core.drivers._async.sentinels import AsyncSentinels
 from konductor_core.drivers._async.server import AsyncServer
-from konductor_core.drivers.tasks.runtime import AsyncBackground
+from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground
 from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption

@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING, Any, Final
 import redis
 from redis.exceptions import RedisError, ResponseError
 
+from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
+from konductor_core.drivers.asyncio_runtime.runtime import AsyncBackground, AsyncFlag
 from konductor_core.drivers.failures import HiddenMasterError, NoMasterError
-from konductor_core.drivers.tasks.connection import AsyncConnection
-from konductor_core.drivers.tasks.runtime import AsyncBackground, AsyncFlag
 from konductor_core.drivers.topology.sentinels import SentinelList
 
 if TYPE_CHECKING:

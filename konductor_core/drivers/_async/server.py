@@ -9,8 +9,8 @@ from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 
 from konductor_core.drivers._async.listeners import AsyncListeners
 from konductor_core.drivers._async.turns import AsyncTurns
+from konductor_core.drivers.asyncio_runtime.subscriptions import AsyncSubscriptions
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
-from konductor_core.drivers.tasks.subscriptions import AsyncSubscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
 from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
@@ -20,7 +20,7 @@ from konductor_core.values.interruptions import is_interruption, reraise_interru
 
 if TYPE_CHECKING:
     from konductor_core.drivers._async.pool import AsyncConnectionPool
-    from konductor_core.drivers.tasks.connection import AsyncConnection
+    from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
 
 __all__ = ["AsyncServer"]
 

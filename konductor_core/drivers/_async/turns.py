@@ -10,8 +10,8 @@ from collections import deque
 from itertools import cycle
 from typing import Final
 
+from konductor_core.drivers.asyncio_runtime.runtime import CALLS_AT_ONCE, AsyncFlag
 from konductor_core.drivers.failures import no_answer
-from konductor_core.drivers.tasks.runtime import CALLS_AT_ONCE, AsyncFlag
 from konductor_core.flows.protocol.steps import Lane
 from konductor_core.values.clock import boottime
 

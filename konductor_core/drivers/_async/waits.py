@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, Final
 import redis
 from redis.exceptions import MovedError, RedisError, ResponseError
 
+from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
+from konductor_core.drivers.asyncio_runtime.runtime import AsyncFlag
 from konductor_core.drivers.failures import is_demoted, is_full, is_moving
-from konductor_core.drivers.tasks.connection import AsyncConnection
-from konductor_core.drivers.tasks.runtime import AsyncFlag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, PROBE_INTERVAL, SERVER_GRACE, Borrowed
 from konductor_core.flows.protocol.steps import (
     KEPT,
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers._async.listeners import AsyncMailbox
     from konductor_core.drivers._async.routing import AsyncServers
     from konductor_core.drivers._async.server import AsyncServer
-    from konductor_core.drivers.tasks.subscriptions import AsyncSubscription
+    from konductor_core.drivers.asyncio_runtime.subscriptions import AsyncSubscription
     from konductor_core.flows.protocol.steps import Call, Step
 
 __all__ = ["AsyncSession"]

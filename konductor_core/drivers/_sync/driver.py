@@ -13,7 +13,7 @@ from konductor_core.drivers._sync.routing import servers_of
 from konductor_core.drivers._sync.waits import Session
 from konductor_core.drivers.failures import is_full, is_moving
 from konductor_core.drivers.retries import Attempts, call_timeout
-from konductor_core.drivers.threads.runtime import Local, call_back, check_callback, finish, sleep
+from konductor_core.drivers.thread_runtime.runtime import Local, call_back, check_callback, finish, sleep
 from konductor_core.drivers.topology.deployment import Deployment
 from konductor_core.errors import KonductorError, Unavailable
 from konductor_core.flows.protocol.steps import NO_FAILOVER, Call, Clock, Command, Report, Undo, Warn
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers._sync.server import Server
     from konductor_core.drivers.clients import ClientDescription
     from konductor_core.drivers.credentials import CredentialProvider
-    from konductor_core.drivers.threads.runtime import Flag
+    from konductor_core.drivers.thread_runtime.runtime import Flag
     from konductor_core.flows.protocol.steps import Answer, Flow, Notify
     from konductor_core.settings.config import Settings
 

@@ -22,7 +22,7 @@ import redis
 from redis.exceptions import RedisError, ResponseError
 
 from konductor_core.drivers.failures import is_full
-from konductor_core.drivers.threads.runtime import Flag
+from konductor_core.drivers.thread_runtime.runtime import Flag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, SERVER_GRACE
 from konductor_core.errors import KonductorError
 from konductor_core.flows.acquisition.listeners import listen_call, stay_call
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
     from konductor_core.drivers._sync.pool import ConnectionPool
     from konductor_core.drivers._sync.turns import Turns
-    from konductor_core.drivers.threads.connection import Connection
+    from konductor_core.drivers.thread_runtime.connection import Connection
     from konductor_core.flows.protocol.steps import Block, Call
 
 __all__ = ["Listeners", "Mailbox"]

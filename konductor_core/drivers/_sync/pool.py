@@ -17,8 +17,8 @@ from redis.exceptions import RedisError, ResponseError
 from konductor_core.drivers._sync.sentinels import Sentinels
 from konductor_core.drivers.eviction import INFO, is_unchecked, warn_of_eviction
 from konductor_core.drivers.failures import is_full
-from konductor_core.drivers.threads.connection import Connection
-from konductor_core.drivers.threads.runtime import Background, Flag
+from konductor_core.drivers.thread_runtime.connection import Connection
+from konductor_core.drivers.thread_runtime.runtime import Background, Flag
 from konductor_core.drivers.topology.open_files import end_reservation, reserve_file
 from konductor_core.drivers.topology.pools import Lender
 from konductor_core.values.clock import boottime

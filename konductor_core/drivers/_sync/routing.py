@@ -11,7 +11,7 @@ from redis.exceptions import MovedError, RedisError, ResponseError
 from konductor_core.drivers._sync.pool import ConnectionPool
 from konductor_core.drivers._sync.sentinels import Sentinels
 from konductor_core.drivers._sync.server import Server
-from konductor_core.drivers.threads.runtime import Background
+from konductor_core.drivers.thread_runtime.runtime import Background
 from konductor_core.drivers.topology.slots import NOT_SERVED, SLOTS, SlotMap
 from konductor_core.values.clock import boottime
 from konductor_core.values.interruptions import reraise_interruption

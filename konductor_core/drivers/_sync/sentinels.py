@@ -20,8 +20,8 @@ import redis
 from redis.exceptions import RedisError, ResponseError
 
 from konductor_core.drivers.failures import HiddenMasterError, NoMasterError
-from konductor_core.drivers.threads.connection import Connection
-from konductor_core.drivers.threads.runtime import Background, Flag
+from konductor_core.drivers.thread_runtime.connection import Connection
+from konductor_core.drivers.thread_runtime.runtime import Background, Flag
 from konductor_core.drivers.topology.sentinels import SentinelList
 
 if TYPE_CHECKING:

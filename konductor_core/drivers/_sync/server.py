@@ -11,7 +11,7 @@ from redis.exceptions import OutOfMemoryError, RedisError, ResponseError
 from konductor_core.drivers._sync.listeners import Listeners
 from konductor_core.drivers._sync.turns import Turns
 from konductor_core.drivers.failures import UnacknowledgedError, is_demoted, is_full, lacks_functions
-from konductor_core.drivers.threads.subscriptions import Subscriptions
+from konductor_core.drivers.thread_runtime.subscriptions import Subscriptions
 from konductor_core.drivers.topology.pools import PROBE_INTERVAL, PROBE_TIMEOUT
 from konductor_core.flows.protocol.steps import CONFIGURED, REPORTED, Answer, Call, Command
 from konductor_core.storage.functions import AT_MAXMEMORY
@@ -21,7 +21,7 @@ from konductor_core.values.interruptions import is_interruption, reraise_interru
 
 if TYPE_CHECKING:
     from konductor_core.drivers._sync.pool import ConnectionPool
-    from konductor_core.drivers.threads.connection import Connection
+    from konductor_core.drivers.thread_runtime.connection import Connection
 
 __all__ = ["Server"]
 

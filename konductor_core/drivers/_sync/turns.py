@@ -12,7 +12,7 @@ from itertools import cycle
 from typing import Final
 
 from konductor_core.drivers.failures import no_answer
-from konductor_core.drivers.threads.runtime import CALLS_AT_ONCE, Flag
+from konductor_core.drivers.thread_runtime.runtime import CALLS_AT_ONCE, Flag
 from konductor_core.flows.protocol.steps import Lane
 from konductor_core.values.clock import boottime
 

@@ -16,8 +16,8 @@ import redis
 from redis.exceptions import MovedError, RedisError, ResponseError
 
 from konductor_core.drivers.failures import is_demoted, is_full, is_moving
-from konductor_core.drivers.threads.connection import Connection
-from konductor_core.drivers.threads.runtime import Flag
+from konductor_core.drivers.thread_runtime.connection import Connection
+from konductor_core.drivers.thread_runtime.runtime import Flag
 from konductor_core.drivers.topology.pools import ASK_INTERVAL, PROBE_INTERVAL, SERVER_GRACE, Borrowed
 from konductor_core.flows.protocol.steps import (
     KEPT,
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from konductor_core.drivers._sync.listeners import Mailbox
     from konductor_core.drivers._sync.routing import Servers
     from konductor_core.drivers._sync.server import Server
-    from konductor_core.drivers.threads.subscriptions import Subscription
+    from konductor_core.drivers.thread_runtime.subscriptions import Subscription
     from konductor_core.flows.protocol.steps import Call, Step
 
 __all__ = ["Session"]

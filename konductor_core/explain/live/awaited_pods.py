@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, get_args
 
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.statuses import unmet
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.models.gate import WORKLOADS, GateStatus
 from konductor_core.values.awaited_pods import AwaitedPod, Trouble
 

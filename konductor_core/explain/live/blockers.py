@@ -9,6 +9,7 @@ from collections import defaultdict
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.errors import InvalidInput
 from konductor_core.explain.live.awaited_pods import WITH_PODS, own_waits, pod_in_the_way
 from konductor_core.explain.live.deadlock import PENDING_STATES, Deadlock, Step, cycle_from, find_deadlocks
@@ -26,7 +27,6 @@ from konductor_core.explain.live.statuses import (
 )
 from konductor_core.explain.live.waits import Held, Wait
 from konductor_core.flows.reading.obstacles import Obstacle
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus, SemaphoreStatus, WaitGroupStatus
 from konductor_core.models.gate import WORKLOADS
 from konductor_core.values.guests import split_guest

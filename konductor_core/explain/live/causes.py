@@ -11,6 +11,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, get_args
 
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live import sentences
 from konductor_core.explain.live.awaited_pods import pod_in_the_way
 from konductor_core.explain.live.blockers import Blockers, Closed, FailedWork, Root, RootType, distances
@@ -26,7 +27,6 @@ from konductor_core.explain.live.waits import Held, Vanished, Wait
 from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.flows.reading.shortages import Shortage
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import BarrierStatus, GateStatus, PermitStatus
 from konductor_core.models.base import Model, count, flag, internal, items, moment
 from konductor_core.models.base import text as text_shape

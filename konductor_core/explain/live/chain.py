@@ -19,9 +19,9 @@ from konductor_core.models.waitgroup import WaitGroupStatus
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Held, Wait
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Status
     from konductor_core.values.identity import ObjectRef
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from konductor_core.gates.selections import is_of_run
+from konductor_core.conditions.selections import is_of_run
 from konductor_core.pods.annotations import SUPERSEDED
 from konductor_core.values.results import SUCCEEDED
 

@@ -38,12 +38,12 @@ from konductor_core.values.origins import Origin, Origins
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.flows.reading.gated_pods import GatedPod
     from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Listener, Status, Waiter
     from konductor_core.models.holds import Hold
     from konductor_core.models.objects import Named

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
+from konductor_core.conditions.evaluate import present_state
 from konductor_core.explain.live.awaited_pods import WITH_PODS
 from konductor_core.explain.live.caps import cap_of, terms
 from konductor_core.explain.live.statuses import is_lock, is_superseded, unmet
 from konductor_core.explain.live.waits import is_bound
 from konductor_core.flows.reading.idle import FinishedPod, SuspendedJob
 from konductor_core.flows.reading.obstacles import printable
-from konductor_core.gates.evaluate import present_state
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.failures import Failure
 from konductor_core.models.gate import AMOUNTS, GateStatus
@@ -27,13 +27,13 @@ from konductor_core.values.selectors import is_selector
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.explain.live.deadlock import Deadlock, Step
     from konductor_core.explain.live.expired_waits import LastPod
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Held, Part, Vanished, Wait
     from konductor_core.flows.reading.obstacles import Obstacle
     from konductor_core.flows.reading.shortages import Shortage
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Holder, Status
     from konductor_core.models.holds import Hold, HoldPod
     from konductor_core.values.identity import ObjectRef

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from konductor_core.conditions.evaluate import judge
 from konductor_core.explain.live.caps import terms
-from konductor_core.gates.evaluate import judge
 from konductor_core.models.barrier import BarrierStatus
 from konductor_core.models.gate import GateStatus
 from konductor_core.models.permits import PermitStatus

@@ -9,7 +9,7 @@ from konductor_core.values.guests import holder_in, split_guest
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:
-    from konductor_core.gates.wait_for import Unmet
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.models import Holder, Waiter
     from konductor_core.models.objects import Named
     from konductor_core.values.identity import ObjectRef

@@ -19,9 +19,9 @@ from konductor_core.values.process import new_request_id
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from konductor_core.conditions.evaluate import Verdict
     from konductor_core.flows.opening.latches import LatchState
     from konductor_core.flows.protocol.objects import Defined
-    from konductor_core.gates.evaluate import Verdict
     from konductor_core.models import Check, GateSpec, GateStatus
 __all__ = ["Overridden", "Passed", "define", "evaluate", "in_run", "override", "recheck", "targets", "wait"]
 
@@ -107,7 +107,7 @@ def targets(spec: GateSpec, namespace: str) -> list[ObjectRef]:
 
 def define(keys: ObjectKeys, spec: GateSpec, labels: Mapping[str, str] | None, owner: str) -> Flow[Defined]:
     """Create a gate or update it to this spec. Raises `InvalidInput` if it would wait for itself, and `Owned`."""
-    from konductor_core.gates.cycles import CycleSearch
+    from konductor_core.conditions.cycles import CycleSearch
 
     search = CycleSearch(ObjectRef(Kind.GATE, keys.namespace, keys.name), targets(spec, keys.namespace))
     while search.pending:

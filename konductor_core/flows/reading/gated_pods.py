@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, get_args
 
+from konductor_core.conditions.selections import NAMED
+from konductor_core.conditions.wait_for import Outlook, Unmet
 from konductor_core.errors import Unreadable
 from konductor_core.flows.protocol.steps import Command, Flow
 from konductor_core.flows.protocol.unreadable import MISREAD
 from konductor_core.flows.reading.obstacles import printable
-from konductor_core.gates.selections import NAMED
-from konductor_core.gates.wait_for import Outlook, Unmet
 from konductor_core.models.gate import CONDITIONS_MAX, Check
 from konductor_core.storage import keys as layout
 from konductor_core.values.durations import WAITER_TTL

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from konductor_core.conditions.evaluate import references
 from konductor_core.errors import InvalidInput, NotFound, Unavailable, Unreadable
 from konductor_core.flows.maintenance import election
 from konductor_core.flows.maintenance.guests import hosts
@@ -21,7 +22,6 @@ from konductor_core.flows.reading import gated_pods, idle, origins, shortages
 from konductor_core.flows.reading.idle import IdleWork
 from konductor_core.flows.reading.obstacles import Obstacle, parse, read_refused
 from konductor_core.flows.reading.snapshots import READERS, listeners_of, read_keys, waiters_of
-from konductor_core.gates.evaluate import references
 from konductor_core.models import BarrierStatus, GateStatus, MutexStatus, PermitStatus, WaitGroupStatus
 from konductor_core.storage import keys as layout
 from konductor_core.storage.functions import FUNCTIONS

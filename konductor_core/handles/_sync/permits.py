@@ -9,7 +9,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, ClassVar, TypedDict, cast
 
 from konductor_core import flows, models
-from konductor_core.drivers.threads.runtime import finish
+from konductor_core.drivers.thread_runtime.runtime import finish
 from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, Unavailable, quoted
 from konductor_core.flows.acquisition.permits import LeaseState
 from konductor_core.flows.protocol.waiting import CLEANUP_TIMEOUT

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core.conditions.wait_for import unmet_conditions
 from konductor_core.flows.reading import gated_pods
-from konductor_core.gates.wait_for import unmet_conditions
 from konductor_core.models import Condition
 from konductor_core.values.durations import UNATTENDED_AFTER
 from tests.support.looking import look

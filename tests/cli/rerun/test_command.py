@@ -6,7 +6,7 @@ import pytest
 
 from konductor_core.errors import Denied, InvalidInput, KonductorError, NotFound, Unavailable
 from konductor_core.pods.annotations import COORDINATED_LABEL, DONE_INDEXES
-from konductor_core.work.schedules import SCHEDULED
+from konductor_core.rules.schedules import SCHEDULED
 from tests.cli.rerun import given
 from tests.cli.rerun.cluster import forbidden
 from tests.support.failed_jobs import failed, report

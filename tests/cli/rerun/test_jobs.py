@@ -8,8 +8,8 @@ import pytest
 from koncli.rerun.jobs import PipelineJob, time_of, trial_pod
 from konductor_core.errors import InvalidInput
 from konductor_core.pods.annotations import DONE_INDEXES, WORK
+from konductor_core.rules.schedules import BY_HAND, FIRST_CREATED, SCHEDULED
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID
-from konductor_core.work.schedules import BY_HAND, FIRST_CREATED, SCHEDULED
 from tests.cli.rerun.given import MINUTE, T0, body_of, cron_job_of, failure_of, job_of, ms, ref, spec_of, stamp
 
 ADDED = {"job-name": "j", JOB_NAME: "j", "controller-uid": "old", JOB_UID: "old"}

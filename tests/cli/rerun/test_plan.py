@@ -8,8 +8,8 @@ from koncli.rerun.jobs import PipelineJob
 from koncli.rerun.plan import Start
 from konductor_core.errors import Denied
 from konductor_core.models import Failure, MutexSpec
+from konductor_core.rules.schedules import FIRST_CREATED, SCHEDULED
 from konductor_core.values.identity import Kind
-from konductor_core.work.schedules import FIRST_CREATED, SCHEDULED
 from tests.cli.rerun.given import (
     MINUTE,
     T0,

@@ -16,11 +16,11 @@ from koncli.screen.board import Board, Happened, Picture, Seen
 from koncli.screen.layout import Column, cut, fit, page, plain, share
 from koncli.screen.sections import head, sections
 from konductor_core import Konductor
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import Event, SemaphoreSpec, SemaphoreStatus
 from konductor_core.models.permits import Holder, Waiter
 from konductor_core.values.identity import Kind, ObjectRef

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import kmock
 
-from konductor_core.gates.services import SERVICE_NAME
+from konductor_core.conditions.services import SERVICE_NAME
 from tests.controller.emulation.api import ENDPOINT_SLICES, SERVICES, STATEFUL_SETS, Api
 
 DATABASES: Final = kmock.resource("example.org", "v1beta1", "databases")

@@ -4,8 +4,8 @@ import itertools
 from datetime import UTC, datetime
 
 from konductor_core.pods.annotations import COORDINATED_LABEL, POOL, WORK
+from konductor_core.rules.arrivals.jobs import ranges_text
 from konductor_core.values.kube_objects import JOB_INDEX, job_labels
-from konductor_core.work.arrivals.jobs import ranges_text
 from tests.controller.emulation import pods, workloads
 
 LATER = "2100-01-01T00:00:00Z"

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from koncli.output.views import view_of
+from konductor_core.conditions.facts import Fact
 from konductor_core.controller.watches.view import GateSubject
 from konductor_core.errors import GateFailed, WaitTimeout
-from konductor_core.gates.facts import Fact
 from konductor_core.values.identity import ObjectRef
 from tests.controller.emulation import pods, workloads
 from tests.controller.emulation.api import NAMESPACES

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from konductor_core.conditions.evaluate import GATES_FROM
+from konductor_core.conditions.facts import Fact, resource_fact
 from konductor_core.controller import settings
 from konductor_core.controller.watches import gate_kinds
 from konductor_core.errors import InvalidInput
-from konductor_core.gates.evaluate import GATES_FROM
-from konductor_core.gates.facts import Fact, resource_fact
 from konductor_core.kube_client import ServedKind
 from konductor_core.values.api_kinds import ApiKind
 from tests.controller.emulation import databases

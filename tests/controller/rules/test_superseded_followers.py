@@ -7,12 +7,12 @@ import pytest
 
 from konductor_core.controller.pods.arrivals.ledger import Ledger
 from konductor_core.pods.annotations import ACQUIRER
-from konductor_core.supervision.superseded import are_superseded
-from konductor_core.work.arrivals.attempts import Exit
-from konductor_core.work.arrivals.jobs import Job
-from konductor_core.work.arrivals.outcomes import fatal_waits
-from tests.core.work.bodies import CREATED, job_body, pod
-from tests.core.work.counting import gated
+from konductor_core.rule_flows.superseded import are_superseded
+from konductor_core.rules.arrivals.attempts import Exit
+from konductor_core.rules.arrivals.jobs import Job
+from konductor_core.rules.arrivals.outcomes import fatal_waits
+from tests.core.rules.bodies import CREATED, job_body, pod
+from tests.core.rules.counting import gated
 
 pytestmark = pytest.mark.skipping_loop
 

@@ -6,9 +6,9 @@ from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.pods.stopping.start_timeout import INTERVAL
 from konductor_core.controller.pods.waiting.parked_requests import SAME_HOLDER
 from konductor_core.flows.maintenance import upkeep
+from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JOB_STAMP, JobStamp
-from konductor_core.work.arrivals.attempts import Attempt
 from tests.controller.rules.bound import (
     EXITED,
     GATED,

@@ -15,7 +15,7 @@ from konductor_core.drivers.credentials import of_server
 from konductor_core.drivers.failures import is_full
 from konductor_core.drivers.options import options_of
 from konductor_core.drivers.retries import Attempts
-from konductor_core.drivers.threads.connection import Connection
+from konductor_core.drivers.thread_runtime.connection import Connection
 from konductor_core.drivers.topology.open_files import end_reservation, reserve_file
 from konductor_core.errors import Unavailable
 from konductor_core.settings.config import Settings

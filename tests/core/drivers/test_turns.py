@@ -10,8 +10,8 @@ import redis
 from konductor_core.drivers._async.listeners import AsyncListeners
 from konductor_core.drivers._async.turns import AsyncTurns
 from konductor_core.drivers._sync.turns import Turns
-from konductor_core.drivers.tasks import runtime as tasks
-from konductor_core.drivers.threads import runtime as threads
+from konductor_core.drivers.asyncio_runtime import runtime as tasks
+from konductor_core.drivers.thread_runtime import runtime as threads
 from konductor_core.flows.protocol.steps import Block, Call, Lane
 from konductor_core.values.clock import boottime
 

@@ -2,16 +2,16 @@
 
 import pytest
 
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.selections import selection_fact
+from konductor_core.conditions.wait_for import has_changed, unmet_conditions
 from konductor_core.errors import InvalidInput
-from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.facts import Fact
-from konductor_core.gates.selections import selection_fact
-from konductor_core.gates.wait_for import has_changed, unmet_conditions
 from konductor_core.models import Condition
 from konductor_core.models.wait_conditions import JobEnd, JobSelector, StatusField, parse_condition
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import Variables
-from konductor_core.work.conditions.subjects import subject_fact
+from konductor_core.rules.wait_for.subjects import subject_fact
 
 ROLLOUT = "rollout.argoproj.io"
 HEALTHY = f"{ROLLOUT}/api={{.status.phase}}=Healthy"

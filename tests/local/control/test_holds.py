@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from konductor_core.work.schedules import SCHEDULED
+from konductor_core.rules.schedules import SCHEDULED
 from tests.local.control.annotated import k, run_on
 
 pytestmark = pytest.mark.extended

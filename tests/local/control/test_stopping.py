@@ -12,8 +12,8 @@ from koncli.local.control.controller import LocalController
 from koncli.local.pods.pod import Pod
 from koncli.local.pods.values import Identity
 from konductor_core.pods.annotations import KEEPER
-from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.schedules import SCHEDULED
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.schedules import SCHEDULED
 from tests.local.control.annotated import annotated
 from tests.local.manifests.reading import read
 from tests.local.running import job, konductor

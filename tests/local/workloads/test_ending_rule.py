@@ -3,7 +3,7 @@
 import pytest
 
 from koncli.local.workloads.endings import Ending, Work
-from konductor_core.gates.wait_for import Unmet
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.models import Check
 from konductor_core.models.wait_conditions import parse_condition
 from konductor_core.values.identity import ObjectRef

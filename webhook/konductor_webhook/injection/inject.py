@@ -38,10 +38,10 @@ from konductor_core.pods.meshes import PROXIES
 from konductor_core.pods.plan import Custody, Plan
 from konductor_core.pods.tools import exit_code_warning, has_tool_init, results_warning
 from konductor_core.pods.variables import Variables
+from konductor_core.rules.arrivals.attempts import called
+from konductor_core.rules.arrivals.jobs import is_within, ranges_of
 from konductor_core.values.kube_objects import JOB_INDEX, KubePod
 from konductor_core.values.shapes import items, mapping, named
-from konductor_core.work.arrivals.attempts import called
-from konductor_core.work.arrivals.jobs import is_within, ranges_of
 from konductor_webhook.injection.checks import (
     check_pod,
     dns_warnings,

@@ -10,12 +10,12 @@ from time import monotonic
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.kube_client import ApiError, Conflict, Scope
+from konductor_core.rules.arrivals import tombstones
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.jobs import Job, owes_arrivals
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.shapes import mapping, text
-from konductor_core.work.arrivals import tombstones
-from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.arrivals.jobs import Job, owes_arrivals
 
 if TYPE_CHECKING:
     from konductor_core.values.shapes import Json

@@ -7,20 +7,20 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from konductor_core.pods.annotations import Annotation
-from konductor_core.values.kube_objects import KubeJob, KubePod
-from konductor_core.work.repeats import time_and_work
-from konductor_core.work.schedules import (
+from konductor_core.rules.repeats import time_and_work
+from konductor_core.rules.schedules import (
     FIRST_CREATED,
     SCHEDULED,
     cron_job_of,
     first_created,
 )
+from konductor_core.values.kube_objects import KubeJob, KubePod
 from konductor_webhook.injection.environment import NO_JOB, PodJob, job_of
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.validation.objects import referred, refuse_cycle
 
 if TYPE_CHECKING:
-    from konductor_core.gates.cycles import CycleSearch
+    from konductor_core.conditions.cycles import CycleSearch
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.shapes import Json
     from konductor_webhook.kube.cluster import Cluster

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Final
 
 from konductor_core.errors import InvalidInput
 from konductor_core.models import BarrierSpec
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
+from konductor_core.rules.arrivals.jobs import pod_of
+from konductor_core.rules.schedules import cron_job_of, is_by_hand
 from konductor_core.values.kube_objects import KubeJob
 from konductor_core.values.shapes import items, mapping
-from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.arrivals.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
-from konductor_core.work.arrivals.jobs import pod_of
-from konductor_core.work.schedules import cron_job_of, is_by_hand
 from konductor_webhook.kube.cluster import ApiError
 from konductor_webhook.validation.templates import TEMPLATES, is_known
 

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.cycles import CycleSearch
 from konductor_core.errors import InvalidInput, quoted
-from konductor_core.gates.cycles import CycleSearch
 from konductor_core.models import SPECS, BarrierSpec, GateSpec, SemaphoreSpec
 from konductor_core.models.base import fields_of, json_name, shape_of
 from konductor_core.models.permits import LockSpec

@@ -21,13 +21,13 @@ from konductor_core.flows.opening import barriers
 from konductor_core.kube_client import ApiError
 from konductor_core.models import BarrierStatus, Failure, WaitGroupStatus
 from konductor_core.pods.annotations import ARRIVES, CONNECTION_SECRET
-from konductor_core.supervision.superseded import are_superseded, with_followers
+from konductor_core.rule_flows.superseded import are_superseded, with_followers
+from konductor_core.rules.arrivals import tombstones
+from konductor_core.rules.arrivals.outcomes import replaceable_until
+from konductor_core.rules.arrivals.roster import Times, roster, work_of
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.participants import Participant
 from konductor_core.values.similar import kind_advice
-from konductor_core.work.arrivals import tombstones
-from konductor_core.work.arrivals.outcomes import replaceable_until
-from konductor_core.work.arrivals.roster import Times, roster, work_of
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
@@ -36,10 +36,10 @@ if TYPE_CHECKING:
     from konductor_core.controller.pods.arrivals.epochs import Start
     from konductor_core.kube_client import KubernetesClient
     from konductor_core.models.objects import Status
-    from konductor_core.work.arrivals.attempts import ArrivalTarget, Attempt
-    from konductor_core.work.arrivals.jobs import Job
-    from konductor_core.work.arrivals.participants import Entry
-    from konductor_core.work.arrivals.roster import Roster
+    from konductor_core.rules.arrivals.attempts import ArrivalTarget, Attempt
+    from konductor_core.rules.arrivals.jobs import Job
+    from konductor_core.rules.arrivals.participants import Entry
+    from konductor_core.rules.arrivals.roster import Roster
 
 __all__ = ["Arrivals"]
 

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
     from konductor_core.flows.maintenance.upkeep import Epoch
     from konductor_core.kube_client import KubernetesClient
+    from konductor_core.rules.arrivals.attempts import Attempt
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.arrivals.attempts import Attempt
 
 __all__ = ["Epochs", "Start"]
 

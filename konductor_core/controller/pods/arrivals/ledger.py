@@ -14,20 +14,20 @@ from konductor_core.controller.watches.reflector import NamespaceReflectors, Ref
 from konductor_core.controller.watches.view import Table
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import ARRIVES, COORDINATED_LABEL
+from konductor_core.rules.arrivals import tombstones
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.jobs import Job
+from konductor_core.rules.arrivals.tombstones import LABEL, Tombstone
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import JOB_UID
 from konductor_core.values.selectors import is_selector, selects
-from konductor_core.work.arrivals import tombstones
-from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.arrivals.jobs import Job
-from konductor_core.work.arrivals.tombstones import LABEL, Tombstone
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from konductor_core.controller.watches.view import Pod, View
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.work.arrivals.attempts import ArrivalTarget
+    from konductor_core.rules.arrivals.attempts import ArrivalTarget
 
 __all__ = ["Ledger", "places_of"]
 

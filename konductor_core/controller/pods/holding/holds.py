@@ -16,10 +16,10 @@ from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import ENABLED_LABEL, Annotation
-from konductor_core.supervision.superseded import judge_hold
+from konductor_core.rule_flows.superseded import judge_hold
+from konductor_core.rules.arrivals.jobs import Job
+from konductor_core.rules.lifecycle.decisions import keeps_hold
 from konductor_core.values.holds import HoldEnd
-from konductor_core.work.arrivals.jobs import Job
-from konductor_core.work.lifecycle.decisions import keeps_hold
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store

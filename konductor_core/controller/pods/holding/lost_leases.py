@@ -18,7 +18,7 @@ from konductor_core.flows.acquisition.leases import pod_of_loss, reason_of_loss
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import LEASE_LOST, Annotation
-from konductor_core.work.lifecycle.decisions import stop_after_loss
+from konductor_core.rules.lifecycle.decisions import stop_after_loss
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.evaluate import may_look, reference_of
 from konductor_core.controller.datastore.store import keys_of
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.flows.opening.gates import OPENING
-from konductor_core.gates.evaluate import may_look, reference_of
 from konductor_core.values.holds import HoldEnd
 
 if TYPE_CHECKING:

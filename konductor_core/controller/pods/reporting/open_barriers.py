@@ -13,17 +13,17 @@ from konductor_core.errors import Unavailable
 from konductor_core.flows.maintenance import upkeep
 from konductor_core.kube_client import ApiUnavailable
 from konductor_core.models import BarrierStatus
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeJob
-from konductor_core.work.arrivals.attempts import Attempt
-from konductor_core.work.arrivals.earlier_runs import BarrierUse, barrier_uses, earlier_run_warning
 
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.view import Pod, Table, View
     from konductor_core.kube_client import KubernetesClient
-    from konductor_core.work.arrivals.jobs import Job
+    from konductor_core.rules.arrivals.jobs import Job
 
 __all__ = ["OpenBarriers"]
 

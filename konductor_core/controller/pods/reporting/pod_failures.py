@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from konductor_core.controller.work_queue import object_queue
 from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout, WouldBlock
 from konductor_core.pods.annotations import ARRIVES
-from konductor_core.supervision.superseded import are_superseded
+from konductor_core.rule_flows.superseded import are_superseded
 from konductor_core.values import legacy
 
 if TYPE_CHECKING:

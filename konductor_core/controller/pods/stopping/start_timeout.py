@@ -18,10 +18,10 @@ from konductor_core.kube_client import ApiError, KubernetesClient, Scope
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.pods.grants import BoundLease
+from konductor_core.rules.lifecycle import decisions
+from konductor_core.rules.lifecycle.decisions import START_TIMED_OUT, FailedStart, Verdict, held_by, judge_start
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import MEMBERS_LIMIT
-from konductor_core.work.lifecycle import decisions
-from konductor_core.work.lifecycle.decisions import START_TIMED_OUT, FailedStart, Verdict, held_by, judge_start
 
 __all__ = ["StuckPods", "UnstartedHolders", "judge_with_events"]
 

@@ -14,9 +14,9 @@ from konductor_core.controller.work_queue import object_queue
 from konductor_core.flows.reading.obstacles import printable
 from konductor_core.models import PermitStatus
 from konductor_core.pods.annotations import MAX_HOLD_EXCEEDED, SUPERSEDED
+from konductor_core.rules.lifecycle.decisions import Stop, stop_if_asked
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.lifecycle.decisions import Stop, stop_if_asked
 
 if TYPE_CHECKING:
     from konductor_core.controller.observability.events import Notices

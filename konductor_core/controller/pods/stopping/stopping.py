@@ -5,10 +5,10 @@ from contextlib import suppress
 from konductor_core.errors import Superseded
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
+from konductor_core.rules.arrivals.attempts import PASSED_DEADLINE
+from konductor_core.rules.lifecycle.decisions import Stop
+from konductor_core.rules.lifecycle.pods import Pod
 from konductor_core.values.durations import rfc3339
-from konductor_core.work.arrivals.attempts import PASSED_DEADLINE
-from konductor_core.work.lifecycle.decisions import Stop
-from konductor_core.work.lifecycle.pods import Pod
 
 
 async def stop_pod(api: KubernetesClient, pod: Pod, stop: Stop) -> None:

@@ -24,12 +24,12 @@ from konductor_core.errors import InvalidInput, KonductorError, LeaseLost, NotSh
 from konductor_core.flows.acquisition import binding, parked
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.plan import Custody
+from konductor_core.rules.lifecycle.decisions import FailedStart
 from konductor_core.storage.reply_codes import Code
 from konductor_core.values import durations
 from konductor_core.values.durations import MINUTE, SECOND, about
 from konductor_core.values.guests import holder_in, not_shared
 from konductor_core.values.process import Owner
-from konductor_core.work.lifecycle.decisions import FailedStart
 
 if TYPE_CHECKING:
     from collections.abc import Callable

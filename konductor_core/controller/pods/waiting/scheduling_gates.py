@@ -29,11 +29,11 @@ from konductor_core.models import BarrierStatus, GateStatus, OnceStatus, WaitGro
 from konductor_core.pods.annotations import SCHEDULING_GATE, SUPERSEDED
 from konductor_core.pods.grants import BoundLease, grant_annotations
 from konductor_core.pods.plan import GateSteps, Plan
+from konductor_core.rule_flows.superseded import are_superseded
+from konductor_core.rules.schedules import cron_job_of
 from konductor_core.storage.reply_codes import Code
-from konductor_core.supervision.superseded import are_superseded
 from konductor_core.values.durations import SECOND, about
 from konductor_core.values.identity import Kind
-from konductor_core.work.schedules import cron_job_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence

@@ -21,9 +21,9 @@ from konductor_core.values.similar import behind_kind, kind_advice, similar_obje
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.explain.live.graph import WaitGraph
     from konductor_core.explain.live.waits import Wait
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import GateStatus
 
 __all__ = ["advice_for", "meeting", "of_absent", "of_gate"]

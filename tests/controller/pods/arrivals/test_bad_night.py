@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from kubernetes.aio.client import Configuration
 
+from konductor_core.conditions.facts import pod_fact
 from konductor_core.flows.opening import barriers
-from konductor_core.gates.facts import pod_fact
 from konductor_core.pods.annotations import COORDINATED_LABEL
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, JOB_UID
@@ -134,7 +134,7 @@ async def test_only_a_job_that_owes_an_arrival_gets_a_tombstone(any_server, temp
 
 async def test_tombstones_have_a_limit_and_do_not_wait_for_a_suspended_job(any_server, monkeypatch):
     monkeypatch.setattr("konductor_core.controller.pods.arrivals.ledger.INTERVAL", 0.1)
-    monkeypatch.setattr("konductor_core.work.arrivals.tombstones.LIMIT", 2)
+    monkeypatch.setattr("konductor_core.rules.arrivals.tombstones.LIMIT", 2)
     async with (
         Stage(any_server.url) as stage,
         Cluster(Configuration(host=stage.api_url), "konductor-system") as cluster,

@@ -1,4 +1,4 @@
-"""The controller writes to Redis what the Jobs' own status says. tests/core/work has the rules."""
+"""The controller writes to Redis what the Jobs' own status says. tests/core/rules has the rules."""
 
 import pytest
 
@@ -41,7 +41,7 @@ async def test_a_complete_job_whose_pods_nobody_has_seen_arrives_once(any_server
 
 
 async def test_a_job_that_is_deleted_in_mid_work_fails_its_barrier(any_server, monkeypatch):
-    monkeypatch.setattr("konductor_core.work.arrivals.outcomes.REPLACEMENT_MS", 0)
+    monkeypatch.setattr("konductor_core.rules.arrivals.outcomes.REPLACEMENT_MS", 0)
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await defined(stage, expected=1, onFailure="Fail")
         job = await Job(stage, "j", arrive_barrier="b").create()

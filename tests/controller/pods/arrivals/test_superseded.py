@@ -1,13 +1,13 @@
-"""Superseded work opens nothing and alerts nothing. tests/core/supervision/test_superseded.py has the rules."""
+"""Superseded work opens nothing and alerts nothing. tests/core/rule_flows/test_superseded.py has the rules."""
 
 import asyncio
 
 import pytest
 
 from konductor_core.pods.annotations import ACQUIRER, STOPPED
+from konductor_core.rules.arrivals import tombstones
+from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.values.identity import Kind
-from konductor_core.work.arrivals import tombstones
-from konductor_core.work.arrivals.attempts import Attempt
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import CONFIG_MAPS, NAMESPACES, PODS
 from tests.controller.emulation.jobs import Job
@@ -110,7 +110,7 @@ async def test_a_real_failure_beside_superseded_work_alerts(any_server):
 
 
 async def test_a_waiter_for_superseded_work_may_be_deleted(any_server, monkeypatch):
-    monkeypatch.setattr("konductor_core.work.arrivals.outcomes.REPLACEMENT_MS", 0)
+    monkeypatch.setattr("konductor_core.rules.arrivals.outcomes.REPLACEMENT_MS", 0)
     async with Stage(any_server.url) as stage, stage.controller() as controller:
         await stage.api.apply(B, "tested", {"expected": 1})
         await defined(stage, expected=1)

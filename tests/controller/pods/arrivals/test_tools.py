@@ -10,7 +10,7 @@ from konductor_core.pods.annotations import COORDINATED_LABEL
 from tests.controller.emulation import pods
 from tests.controller.pods.explained import explained, message
 from tests.controller.stage import Stage, eventually
-from tests.core.work.bodies import asked, exited, indexed
+from tests.core.rules.bodies import asked, exited, indexed
 
 NEVER = {"restartPolicy": "Never"}
 

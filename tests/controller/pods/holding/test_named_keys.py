@@ -3,9 +3,9 @@
 import pytest
 
 from konductor_core.controller.pods.holding import named_keys
+from konductor_core.rules.lifecycle.pods import Pod
 from konductor_core.storage.keys import ObjectKeys
 from konductor_core.values.identity import Kind
-from konductor_core.work.lifecycle.pods import Pod
 from tests.controller.emulation import pods
 from tests.controller.pods.gated import annotated
 from tests.controller.stage import Stage, eventually

@@ -6,9 +6,9 @@ from base64 import b64encode
 import pytest
 
 from konductor_core.controller.pods.holding import pulse
+from konductor_core.rules.lifecycle.pods import Containers
 from konductor_core.values.identity import Kind
 from konductor_core.values.kube_objects import KubePod
-from konductor_core.work.lifecycle.pods import Containers
 from tests.controller.emulation import pods
 from tests.controller.emulation.api import EVENTS, NODES
 from tests.controller.emulation.sharing import S, guest, until_shown, warehouse

@@ -9,11 +9,11 @@ from konductor_core.controller.pods.holding.holds import API_TIMEOUT, RETRY, Hol
 from konductor_core.flows import holds
 from konductor_core.flows.acquisition import permits
 from konductor_core.flows.maintenance import upkeep
+from konductor_core.rules.arrivals.jobs import Job
 from konductor_core.storage import keys
 from konductor_core.values.holds import job_holder
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.members import JobStamp
-from konductor_core.work.arrivals.jobs import Job
 from tests.controller.rules.world import DELETING, merged, ref
 
 pytestmark = pytest.mark.skipping_loop

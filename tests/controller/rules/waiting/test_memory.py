@@ -5,17 +5,17 @@ from hashlib import sha256
 
 import pytest
 
+from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.pods.arrivals import ledger
 from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
 from konductor_core.controller.watches.reflector import LONGEST_PAUSE
 from konductor_core.controller.watches.view import Namespace
-from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.kube_client import Forbidden
 from konductor_core.models.wait_record import WORKLOAD_LABEL
 from konductor_core.pods.annotations import CONTROLLER, STOPPED, SUPERSEDED
+from konductor_core.rules.arrivals.outcomes import REPLACEMENT_MS
 from konductor_core.values.durations import rfc3339
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.arrivals.outcomes import REPLACEMENT_MS
 from tests.controller.rules.gated import is_gated
 from tests.controller.rules.replica import Replica, _without_sockets
 from tests.controller.rules.waiting.revisions import (

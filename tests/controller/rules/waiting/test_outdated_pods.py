@@ -3,9 +3,9 @@
 import pytest
 
 from konductor_core.kube_client import Forbidden
+from konductor_core.rules.wait_for.revisions import RevisionRef
+from konductor_core.rules.wait_for.stateful_sets import judge_outdated
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.conditions.revisions import RevisionRef
-from konductor_core.work.conditions.stateful_sets import judge_outdated
 from tests.controller.rules.replica import Replica, _without_sockets
 from tests.controller.rules.waiting.revisions import SOON, create, revision
 from tests.controller.rules.waiting.shop import job, starts

@@ -4,8 +4,8 @@ import pytest
 
 from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY
 from konductor_core.pods.annotations import STOPPED, SUPERSEDED
+from konductor_core.rules.schedules import BY_HAND, SCHEDULED
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.schedules import BY_HAND, SCHEDULED
 from tests.controller.rules.gated import is_gated
 from tests.controller.rules.replica import Replica, _without_sockets
 from tests.controller.rules.waiting.revisions import NEW_IMAGE, SOON, create, owned_by, revision

@@ -3,8 +3,8 @@
 import pytest
 
 from konductor_core.controller.pods.waiting.wait_for.started_pods import record_started
+from konductor_core.rules.schedules import SCHEDULED
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.schedules import SCHEDULED
 from tests.controller.rules.gated import is_gated
 from tests.controller.rules.replica import Replica, _without_sockets
 from tests.controller.rules.waiting.revisions import NEW_IMAGE, RESTARTED, SOON, WORKLOADS, create, records, revision

@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from konductor_core.conditions.evaluate import GATES_FROM
 from konductor_core.controller.pods.waiting.scheduling_gates import RESYNC_INTERVAL
 from konductor_core.controller.watches.view import GateSubject, Namespace
 from konductor_core.flows.reading import gated_pods
-from konductor_core.gates.evaluate import GATES_FROM
 from konductor_core.kube_client import ApiUnavailable, Forbidden
 from konductor_core.pods.annotations import SCHEDULING_GATE
 from konductor_core.values.identity import ObjectRef

@@ -5,12 +5,12 @@ from types import SimpleNamespace
 import pytest
 
 from koncli.cluster.awaited_pods import PodReader
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.explanation import explain
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading import obstacles
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.values.origins import Origin
 from tests.core.explain.live.given import check, gate
 from tests.support.awaited_pods import exited, pod, service, waiting

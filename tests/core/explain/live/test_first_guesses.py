@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 
 from koncli.cluster.awaited_pods import PodReader
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.explain.live.overview import overview
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import MutexSpec
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.legacy import ABSENT

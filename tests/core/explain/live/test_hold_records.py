@@ -11,10 +11,10 @@ from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.models import BarrierSpec, Competitor, Failure, MutexSpec
 from konductor_core.models.holds import HoldPod, HoldStep
 from konductor_core.models.objects import Missing
+from konductor_core.rules.arrivals.jobs import Job
+from konductor_core.rules.arrivals.roster import Times, roster
+from konductor_core.rules.arrivals.tombstones import Tombstone, data_of
 from konductor_core.values.origins import Origin
-from konductor_core.work.arrivals.jobs import Job
-from konductor_core.work.arrivals.roster import Times, roster
-from konductor_core.work.arrivals.tombstones import Tombstone, data_of
 from tests.core.explain.live.given import OVERTAKEN, STEPS, check, failed, gate, held, record
 from tests.support.scenes import NOW, barrier, commands, lines, listener, mutex, told, waiter
 

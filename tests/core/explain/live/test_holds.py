@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from konductor_core.models.objects import Missing
-from konductor_core.work.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.attempts import Attempt
 from tests.core.check.manifests import example
 from tests.core.explain.live.given import held
 from tests.support.scenes import barrier, lines, listener, told, waiter

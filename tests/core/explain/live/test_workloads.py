@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.errors import NotFound
 from konductor_core.explain.live.causes import without_repeats
 from konductor_core.explain.live.explanation import explain
 from konductor_core.flows.reading.gated_pods import GatedPod
 from konductor_core.flows.reading.obstacles import Obstacle
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.models import Failure
 from konductor_core.values.identity import Kind
 from konductor_core.values.origins import Origin

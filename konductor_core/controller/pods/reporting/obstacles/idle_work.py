@@ -13,8 +13,8 @@ from konductor_core.flows.reading.obstacles import MOST
 if TYPE_CHECKING:
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.watches.view import Pod, Table, View
+    from konductor_core.rules.arrivals.jobs import Job
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.arrivals.jobs import Job
 
 __all__ = ["IdleReports"]
 

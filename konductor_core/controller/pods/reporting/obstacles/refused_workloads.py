@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from konductor_core.check.parts import Part
 from konductor_core.check.reader import read_pipeline
+from konductor_core.conditions.evaluate import reference_of
 from konductor_core.controller.watches.reflector import Reflector
 from konductor_core.controller.watches.view import Pod, Table
 from konductor_core.flows.reading.obstacles import Obstacle
-from konductor_core.gates.evaluate import reference_of
 from konductor_core.kube_client import Scope
 from konductor_core.pods.annotations import SCHEDULING_GATE, WAITS, Annotation
+from konductor_core.rules.lifecycle.refusals import EVENTS, Refusal, lacks_pods, latest_refusals, workload_id
 from konductor_core.values.identity import Kind, ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject
 from konductor_core.values.shapes import mapping
-from konductor_core.work.lifecycle.refusals import EVENTS, Refusal, lacks_pods, latest_refusals, workload_id
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

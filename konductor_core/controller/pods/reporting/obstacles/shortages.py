@@ -20,12 +20,12 @@ from konductor_core.flows.reading import shortages
 from konductor_core.flows.reading.scenes import Awaited, NamespaceSnapshot
 from konductor_core.flows.reading.shortages import Occupant, Shortage
 from konductor_core.kube_client import ApiUnavailable, Scope
+from konductor_core.rules.arrivals.jobs import pod_of
+from konductor_core.rules.lifecycle.pods import Pod
+from konductor_core.rules.lifecycle.room import has_room
 from konductor_core.values.guests import holder_in
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject, KubePod
-from konductor_core.work.arrivals.jobs import pod_of
-from konductor_core.work.lifecycle.pods import Pod
-from konductor_core.work.lifecycle.room import has_room
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

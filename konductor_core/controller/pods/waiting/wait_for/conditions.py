@@ -10,6 +10,8 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
 from konductor_core.controller.pods.waiting.wait_for.memory import Memories, own_revision
 from konductor_core.controller.pods.waiting.wait_for.needless_records import NeedlessRecords
@@ -22,27 +24,25 @@ from konductor_core.controller.pods.waiting.wait_for.restored_records import Res
 from konductor_core.controller.pods.waiting.wait_for.templates import Templates
 from konductor_core.controller.pods.waiting.wait_for.verdicts import RETRY, PodState, Verdicts
 from konductor_core.controller.watches.listeners import notify
-from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.wait_for import is_remembered
 from konductor_core.kube_client import ApiError, ApiUnavailable
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_conditions import is_in_redis
-from konductor_core.supervision.condition_keys import resolve_and_create_keys
-from konductor_core.work.conditions.records import family_of
-from konductor_core.work.conditions.waiters import Waiter
+from konductor_core.rule_flows.condition_keys import resolve_and_create_keys
+from konductor_core.rules.wait_for.records import family_of
+from konductor_core.rules.wait_for.waiters import Waiter
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.objects.fact_reader import FactReader
     from konductor_core.controller.observability.events import Notices
     from konductor_core.controller.watches.view import GateSubject, View
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.kube_client import KubernetesClient
+    from konductor_core.rules.lifecycle.pods import Pod
+    from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.conditions.revisions import Revision, RevisionRef
-    from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["PodConditions"]
 

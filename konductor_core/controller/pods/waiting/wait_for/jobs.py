@@ -12,20 +12,20 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Final, NamedTuple, cast
 
+from konductor_core.conditions.facts import Fact
+from konductor_core.conditions.selections import KnownJob
 from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.watches.listeners import notify
 from konductor_core.controller.watches.view import GateSubject, Pod, Table, View
-from konductor_core.gates.facts import Fact
-from konductor_core.gates.selections import KnownJob
 from konductor_core.kube_client import Forbidden, KubernetesClient
+from konductor_core.rules.arrivals.outcomes import REPLACEMENT_MS
+from konductor_core.rules.wait_for.jobs import SeenJob
+from konductor_core.rules.wait_for.outcomes import Outcome, certainty
+from konductor_core.rules.wait_for.records import WaitRecord
 from konductor_core.values.durations import SECOND
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.selectors import is_selector
 from konductor_core.values.shapes import Json
-from konductor_core.work.arrivals.outcomes import REPLACEMENT_MS
-from konductor_core.work.conditions.jobs import SeenJob
-from konductor_core.work.conditions.outcomes import Outcome, certainty
-from konductor_core.work.conditions.records import WaitRecord
 
 __all__ = ["JobEntry", "KnownJobs", "now"]
 

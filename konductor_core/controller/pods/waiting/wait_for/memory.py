@@ -8,15 +8,15 @@ uid of its owner.
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
+from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
 from konductor_core.controller.watches.view import Pod
-from konductor_core.gates.wait_for import is_remembered
 from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models import Condition
+from konductor_core.rules.wait_for.outcomes import Proof
+from konductor_core.rules.wait_for.records import WaitRecord, record_key, record_spec
+from konductor_core.rules.wait_for.revisions import Revision, RevisionRef
 from konductor_core.values.shapes import Json
-from konductor_core.work.conditions.outcomes import Proof
-from konductor_core.work.conditions.records import WaitRecord, record_key, record_spec
-from konductor_core.work.conditions.revisions import Revision, RevisionRef
 
 __all__ = ["Memories", "Memory", "own_revision"]
 

@@ -12,12 +12,12 @@ from konductor_core.controller.work_queue import WorkQueue
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import SCHEDULING_GATE
+from konductor_core.rules.wait_for.outcomes import needed_outcomes
+from konductor_core.rules.wait_for.records import WaitRecord, witness_of
+from konductor_core.rules.wait_for.revisions import RevisionRef
+from konductor_core.rules.wait_for.waiters import Template
 from konductor_core.values.durations import HOUR, SECOND
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.conditions.outcomes import needed_outcomes
-from konductor_core.work.conditions.records import WaitRecord, witness_of
-from konductor_core.work.conditions.revisions import RevisionRef
-from konductor_core.work.conditions.waiters import Template
 
 __all__ = ["NeedlessRecords"]
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from konductor_core.conditions.selections import KnownJob, is_of_run
 from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.observability.events import Notices
 from konductor_core.controller.pods.waiting.wait_for.jobs import JobEntry, KnownJobs
@@ -16,12 +17,11 @@ from konductor_core.controller.pods.waiting.wait_for.readings import Reading, Re
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords, report_refusal
 from konductor_core.controller.watches.view import View
 from konductor_core.controller.work_queue import object_queue
-from konductor_core.gates.selections import KnownJob, is_of_run
 from konductor_core.kube_client import ApiError, ApiUnavailable
+from konductor_core.rules.wait_for.outcomes import Outcome, Proof, needed_outcomes
+from konductor_core.rules.wait_for.records import WaitRecord, outcome_key
+from konductor_core.rules.wait_for.waiters import Listing, Waiter
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.conditions.outcomes import Outcome, Proof, needed_outcomes
-from konductor_core.work.conditions.records import WaitRecord, outcome_key
-from konductor_core.work.conditions.waiters import Listing, Waiter
 
 __all__ = ["Outcomes"]
 

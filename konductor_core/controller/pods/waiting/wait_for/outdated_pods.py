@@ -3,13 +3,13 @@
 from dataclasses import replace
 from typing import Final
 
+from konductor_core.conditions.wait_for import Unmet
 from konductor_core.controller.observability.events import Notices
 from konductor_core.controller.pods.stopping.stopping import delete_gated_pod
 from konductor_core.controller.watches.view import Pod, View
-from konductor_core.gates.wait_for import Unmet
 from konductor_core.kube_client import KubernetesClient
 from konductor_core.pods.annotations import SCHEDULING_GATE
-from konductor_core.work.conditions.stateful_sets import judge_outdated
+from konductor_core.rules.wait_for.stateful_sets import judge_outdated
 
 __all__ = ["OutdatedPods"]
 

@@ -9,20 +9,20 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from konductor_core.conditions.selections import KnownJob, is_of_run
+from konductor_core.conditions.wait_for import Standing, Unmet, deciding_fact, unmet_conditions
 from konductor_core.controller.pods.waiting.wait_for.jobs import FAILURE_KEPT, JobEntry, KnownJobs, now
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
 from konductor_core.controller.watches.view import View
 from konductor_core.controller.work_queue import WorkQueue
-from konductor_core.gates.selections import KnownJob, is_of_run
-from konductor_core.gates.wait_for import Standing, Unmet, deciding_fact, unmet_conditions
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope
 from konductor_core.models import Condition
+from konductor_core.rules.wait_for.jobs import SeenJob, version_number
+from konductor_core.rules.wait_for.outcomes import Outcome, Proof
+from konductor_core.rules.wait_for.waiters import Listing, has_ended_since
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.selectors import is_selector
 from konductor_core.values.shapes import Json
-from konductor_core.work.conditions.jobs import SeenJob, version_number
-from konductor_core.work.conditions.outcomes import Outcome, Proof
-from konductor_core.work.conditions.waiters import Listing, has_ended_since
 
 __all__ = ["Reading", "Readings"]
 

@@ -13,13 +13,13 @@ from konductor_core.controller.watches.view import Namespace, Table
 from konductor_core.kube_client import ApiError, ApiUnavailable, Conflict, KubernetesClient, Missing, Scope, api_version
 from konductor_core.models import Condition
 from konductor_core.models.wait_record import CONTENT_LABEL, HOME_ANNOTATION, JOB_LABEL, KIND, WORKLOAD_LABEL
+from konductor_core.rules.wait_for.outcomes import Outcome, Proof, certainty
+from konductor_core.rules.wait_for.records import WaitRecord, family_of, outcome_key, record_key, record_spec
+from konductor_core.rules.wait_for.revisions import Revision
+from konductor_core.rules.wait_for.waiters import Waiter
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
 from konductor_core.values.shapes import Json
-from konductor_core.work.conditions.outcomes import Outcome, Proof, certainty
-from konductor_core.work.conditions.records import WaitRecord, family_of, outcome_key, record_key, record_spec
-from konductor_core.work.conditions.revisions import Revision
-from konductor_core.work.conditions.waiters import Waiter
 
 __all__ = ["WaitRecords", "owner_reference", "report_refusal"]
 

@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from konductor_core.conditions.wait_for import ended_waits, has_changed, subject_of
 from konductor_core.controller.observability.clock import wall_clock_ms
 from konductor_core.controller.pods.reporting.notes import NotePublisher
 from konductor_core.flows.reading import gated_pods
 from konductor_core.flows.reading.gated_pods import GatedPod
-from konductor_core.gates.wait_for import ended_waits, has_changed, subject_of
 from konductor_core.kube_client import ApiError, Scope
 from konductor_core.values.kube_objects import KubePod
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.controller.datastore.store import Store
     from konductor_core.controller.observability.events import Notices
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.kube_client import KubernetesClient
+    from konductor_core.rules.lifecycle.pods import Pod
     from konductor_core.values.identity import ObjectRef
     from konductor_core.values.origins import PastWait
-    from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["OnEnd", "WaitReports"]
 

@@ -14,10 +14,10 @@ from konductor_core.controller.work_queue import object_queue
 from konductor_core.kube_client import Conflict, KubernetesClient, Missing
 from konductor_core.models.wait_record import WORKLOAD_LABEL
 from konductor_core.pods.annotations import Annotation
+from konductor_core.rules.wait_for.records import WaitRecord, family_of
+from konductor_core.rules.wait_for.revisions import OF_WORKLOADS, REVISIONS, Revision, template_of
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeObject
-from konductor_core.work.conditions.records import WaitRecord, family_of
-from konductor_core.work.conditions.revisions import OF_WORKLOADS, REVISIONS, Revision, template_of
 
 __all__ = ["RestoredRecords"]
 

@@ -9,23 +9,23 @@ from datetime import datetime
 
 import click
 
+from konductor_core.conditions.wait_for import is_remembered
 from konductor_core.controller.pods.waiting.wait_for.records import WaitRecords
 from konductor_core.controller.settings import ControllerSettings
 from konductor_core.controller.watches.access import configuration, connect
 from konductor_core.errors import InvalidInput, NotFound
-from konductor_core.gates.wait_for import is_remembered
 from konductor_core.kube_client import KubernetesClient, Scope
 from konductor_core.models.gate import REPLICATED
 from konductor_core.models.wait_record import KIND
 from konductor_core.pods.annotations import SCHEDULING_GATE, Annotation
 from konductor_core.pods.coordination import Coordination
 from konductor_core.pods.variables import Variables
+from konductor_core.rules.schedules import cron_job_of, is_by_hand, scheduled_time
+from konductor_core.rules.wait_for.records import record_key, record_spec
+from konductor_core.rules.wait_for.revisions import Revision, revision_of, template_of
 from konductor_core.values.identity import ObjectRef
 from konductor_core.values.kube_objects import KubeJob, KubeObject, KubePod
 from konductor_core.values.shapes import Json, items
-from konductor_core.work.conditions.records import record_key, record_spec
-from konductor_core.work.conditions.revisions import Revision, revision_of, template_of
-from konductor_core.work.schedules import cron_job_of, is_by_hand, scheduled_time
 
 __all__ = ["record_started", "run_command"]
 

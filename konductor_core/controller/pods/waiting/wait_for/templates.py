@@ -9,21 +9,21 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from konductor_core.conditions.evaluate import may_look
 from konductor_core.controller.objects.fact_reader import FactReader
 from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
 from konductor_core.controller.pods.waiting.wait_for.outcomes import Outcomes
 from konductor_core.controller.watches.view import GateSubject, Namespace, Pod, Table, View
 from konductor_core.controller.work_queue import WorkQueue, object_queue
-from konductor_core.gates.evaluate import may_look
 from konductor_core.kube_client import ApiUnavailable, KubernetesClient, Scope
 from konductor_core.models.gate import REPLICATED
 from konductor_core.pods.annotations import ENABLED_LABEL
+from konductor_core.rules.schedules import is_by_hand, scheduled_time
+from konductor_core.rules.wait_for.records import WaitRecord
+from konductor_core.rules.wait_for.revisions import OF_WORKLOADS
+from konductor_core.rules.wait_for.waiters import Template
 from konductor_core.values.guests import listed
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.conditions.records import WaitRecord
-from konductor_core.work.conditions.revisions import OF_WORKLOADS
-from konductor_core.work.conditions.waiters import Template
-from konductor_core.work.schedules import is_by_hand, scheduled_time
 
 __all__ = ["Templates"]
 

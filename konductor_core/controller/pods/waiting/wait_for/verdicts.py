@@ -9,10 +9,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.conditions.wait_for import Standing, unmet_conditions
 from konductor_core.controller.pods.waiting.wait_for.jobs import now
 from konductor_core.controller.pods.waiting.wait_for.memory import Memory
-from konductor_core.gates.evaluate import reference_of
-from konductor_core.gates.wait_for import Standing, unmet_conditions
 from konductor_core.pods.annotations import Annotation
 from konductor_core.values.selectors import is_selector
 
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Sequence
 
+    from konductor_core.conditions.wait_for import Unmet
     from konductor_core.controller.objects.fact_reader import FactReader
     from konductor_core.controller.pods.waiting.wait_for.readings import Reading, Readings
-    from konductor_core.gates.wait_for import Unmet
     from konductor_core.models import Condition
+    from konductor_core.rules.lifecycle.pods import Pod
+    from konductor_core.rules.wait_for.waiters import Listing
     from konductor_core.values.identity import ObjectRef
-    from konductor_core.work.conditions.waiters import Listing
-    from konductor_core.work.lifecycle.pods import Pod
 
 __all__ = ["RETRY", "PodState", "Verdicts"]
 

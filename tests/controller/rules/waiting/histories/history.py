@@ -4,9 +4,9 @@ import asyncio
 from itertools import count
 
 from konductor_core.pods.annotations import COORDINATED_LABEL, STOPPED, SUPERSEDED
+from konductor_core.rules.arrivals import tombstones
+from konductor_core.rules.arrivals.attempts import Attempt
 from konductor_core.values.identity import ObjectRef
-from konductor_core.work.arrivals import tombstones
-from konductor_core.work.arrivals.attempts import Attempt
 from tests.controller.emulation.workloads import rolled_out
 from tests.controller.rules.waiting.histories.model import Job, Revision, can_start
 from tests.controller.rules.waiting.histories.servers import Etcd, run_replica

@@ -1,0 +1,171 @@
+"""Subscriptions for asyncio: all of an event loop share one connection for each server.
+
+Only tasks of that connection use it, so a subscriber that is cancelled disturbs no other one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from math import inf
+from typing import TYPE_CHECKING
+
+import redis
+from redis.exceptions import NoPermissionError, RedisError
+
+from konductor_core.drivers.failures import no_answer
+
+if TYPE_CHECKING:
+    from konductor_core.drivers.asyncio_runtime.connection import AsyncConnection
+    from konductor_core.drivers.topology.pools import Lender
+    from konductor_core.flows.protocol.steps import Answer, Call
+
+__all__ = ["AsyncSubscription", "AsyncSubscriptions"]
+
+
+class AsyncSubscription:
+    """A subscription to one channel. It `is_denied` if the user may not have it."""
+
+    is_denied = is_withdrawn = carries_calls = False
+
+    def __init__(self, hub: _Hub, channel: str) -> None:
+        self._hub = hub
+        self.channel = channel
+        self.place = hub.place
+        self._messages: deque[str | RedisError] = deque()
+        self._wakeup: asyncio.Future[None] | None = None
+
+    def deliver(self, message: str | RedisError) -> None:
+        """Pass a message, or the error that broke the connection, to `listen`."""
+        self._messages.append(message)
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._wakeup is not None and not self._wakeup.done():
+            self._wakeup.set_result(None)
+
+    async def listen(self, seconds: float) -> str | None:
+        """Return the next message, or None after `seconds`. Raises the error that broke the connection.
+
+        One message may wake thousands of tasks, and a future costs less than a queue with a timeout.
+        """
+        if not self._messages:
+            loop = asyncio.get_running_loop()
+            self._wakeup, timer = loop.create_future(), loop.call_later(seconds, self._wake)
+            try:
+                await self._wakeup
+            finally:
+                timer.cancel()
+        message = self._messages.popleft() if self._messages else None
+        if isinstance(message, RedisError):
+            raise message
+        return message
+
+    async def call(self, _step: Call, _until: float) -> Answer | None:
+        """Return None: the connection of all subscriptions carries no calls."""
+
+    def close(self) -> None:
+        """Stop listening."""
+        self._hub.leave(self)
+
+
+class _Hub:
+    """One connection, on which each channel is subscribed once. When it breaks, each subscription gets the error."""
+
+    def __init__(self, pool: Lender[AsyncConnection]) -> None:
+        self._pool = pool
+        self.place = pool.place
+        self.error: RedisError | None = None
+        self._commands: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
+        self._subscriptions: dict[str, set[AsyncSubscription]] = {}
+        self._confirmations: dict[str, asyncio.Future[bool]] = {}  # whether the server has allowed a channel
+        self._unconfirmed: deque[asyncio.Future[bool]] = deque()  # in the order of the server's replies
+        self._tasks = [pool.background.spawn(self._send)]
+
+    def join(self, subscription: AsyncSubscription) -> asyncio.Future[bool]:
+        channel = subscription.channel
+        if channel not in self._subscriptions:
+            self._subscriptions[channel] = set()
+            self._confirmations[channel] = asyncio.get_running_loop().create_future()
+            self._unconfirmed.append(self._confirmations[channel])
+            self._commands.put_nowait(("SUBSCRIBE", channel))
+        self._subscriptions[channel].add(subscription)
+        return self._confirmations[channel]
+
+    def leave(self, subscription: AsyncSubscription) -> None:
+        channel = subscription.channel
+        if subscription in (others := self._subscriptions.get(channel, set())):
+            others.remove(subscription)
+            if not others:
+                del self._subscriptions[channel]
+                confirmation = self._confirmations.pop(channel)
+                if not confirmation.done() or confirmation.result():
+                    self._commands.put_nowait(("UNSUBSCRIBE", channel))
+
+    def fail(self, error: RedisError) -> None:
+        if self.error is None:
+            self.error = error
+            while self._unconfirmed:
+                self._unconfirmed.popleft().set_result(False)
+            for subscription in set().union(*self._subscriptions.values()):
+                subscription.deliver(error)
+            for task in self._tasks:
+                task.cancel()
+
+    async def _send(self) -> None:
+        connection = None
+        try:
+            connection = opened = await self._pool.borrow_for_wait(inf, shared=True)
+            self.place = self._pool.place
+            self._tasks.append(self._pool.background.spawn(lambda: self._read(opened)))
+            while True:
+                await connection.send(await self._commands.get())
+        except RedisError as error:
+            self.fail(error)
+        finally:
+            self.fail(redis.ConnectionError("the connection was closed"))
+            if connection is not None:
+                self._pool.drop(connection)
+
+    async def _read(self, connection: AsyncConnection) -> None:
+        while self.error is None:
+            try:
+                kind, channel, text = await connection.read(inf)
+            except RedisError as error:
+                if isinstance(error, NoPermissionError) and self._unconfirmed and "'unsubscribe'" not in str(error):
+                    self._unconfirmed.popleft().set_result(False)
+                else:
+                    self.fail(redis.ConnectionError(error) if isinstance(error, NoPermissionError) else error)
+                continue
+            if kind == "subscribe":
+                self._unconfirmed.popleft().set_result(True)
+            for subscription in self._subscriptions.get(channel, ()) if kind == "message" else ():
+                subscription.deliver(text)
+
+
+class AsyncSubscriptions:
+    """The subscriptions to one server."""
+
+    def __init__(self, pool: Lender[AsyncConnection]) -> None:
+        self._pool = pool
+        self._hub: _Hub | None = None
+
+    async def subscribe(self, channel: str, until: float, *, may_merge: bool = False) -> AsyncSubscription:  # noqa: ARG002 - as for threads
+        """Return a subscription that the server has confirmed. Raises `RedisError`."""
+        if self._hub and self._hub.place != self._pool.place:
+            self._hub.fail(redis.ConnectionError("another server is the master now"))
+        former = self._hub
+        hub = self._hub = former if former and not former.error else _Hub(self._pool)
+        subscription = AsyncSubscription(hub, channel)
+        confirmation = hub.join(subscription)
+        try:
+            await asyncio.wait({confirmation}, timeout=self._pool.timeout(until, is_reused=hub is former))
+            if not confirmation.done():
+                hub.fail(no_answer())
+            if hub.error:
+                raise hub.error  # noqa: TRY301 - it leaves, too
+        except BaseException:
+            subscription.close()
+            raise
+        subscription.place, subscription.is_denied = hub.place, not confirmation.result()
+        return subscription

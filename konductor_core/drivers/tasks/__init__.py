@@ -1,1 +1,0 @@
-"""What the driver needs of asyncio. `threads/` has the same names for threads."""

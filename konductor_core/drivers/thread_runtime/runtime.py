@@ -1,0 +1,182 @@
+"""Concurrency for threads that stays usable when a signal handler raises an exception inside it.
+
+`threading.Event` does not: the exception may leave its lock held for good. Names of the standard library are looked up
+at each use, because gevent and eventlet may replace them after this module was imported.
+"""
+
+from __future__ import annotations
+
+import _thread
+import contextvars
+import inspect
+import os
+import socket
+import sys
+import threading
+import time
+from math import inf
+from typing import TYPE_CHECKING, Final, Generic, TypeVar
+
+from konductor_core.drivers.failures import no_answer
+from konductor_core.drivers.thread_runtime.forks import prepare_for_forks
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import tolerate
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+__all__ = [
+    "CALLS_AT_ONCE",
+    "Background",
+    "Flag",
+    "Local",
+    "call_back",
+    "check_callback",
+    "finish",
+    "scheduler",
+    "sleep",
+    "spawn",
+]
+
+T = TypeVar("T")
+CALLS_AT_ONCE: Final = 32
+"""The limit of concurrent calls to one server. Usual thread pools stay within it."""
+
+prepare_for_forks()
+
+
+def sleep(seconds: float) -> None:
+    """Let other threads run."""
+    time.sleep(seconds)  # noqa: TID251 - the backoff between two attempts
+
+
+def spawn(work: Callable[[], object]) -> bool:
+    """Run `work` in a new thread. Return False if none can start: there are too many, or the interpreter exits."""
+    with tolerate(RuntimeError):
+        if not sys.is_finalizing():
+            _thread.start_new_thread(work, ())  # `threading.Thread` waits for an Event when it starts
+            return True
+    return False
+
+
+def finish(work: Callable[[], object]) -> None:
+    """Do a clean-up. A second signal's exception ends it, so that a second Ctrl-C ends a program."""
+    work()
+
+
+def check_callback(function: object, name: str) -> None:
+    """Raise `TypeError` for a callback that is an `async def`: a thread has no event loop that would run it."""
+    if function is not None and any(map(inspect.iscoroutinefunction, (function, type(function).__call__))):
+        raise TypeError(f"{name} is async: use a plain function, or an AsyncKonductor")
+
+
+def call_back(function: Callable[[T], object], argument: T) -> None:
+    """Call a callback of the program."""
+    function(argument)
+
+
+def scheduler() -> tuple[int, type]:
+    """Return a value that changes when threads and sockets cannot be used any more: by a fork, or by gevent's patch."""
+    return os.getpid(), socket.socket
+
+
+class Flag:
+    """An event that one thread waits for."""
+
+    def __init__(self) -> None:
+        self._set = False
+        self._unset = threading.Lock()
+        self._unset.acquire()
+
+    def set(self) -> None:
+        """Set the flag, and wake the thread that waits for it."""
+        was_set, self._set = self._set, True  # neither a signal nor another thread comes between these lines
+        if not was_set:
+            self._unset.release()
+
+    def is_set(self) -> bool:
+        """Return whether the flag is set."""
+        return self._set
+
+    def wait(self, seconds: float = inf) -> bool:
+        """Wait until the flag is set, at most `seconds`; return whether it is set."""
+        return self._set or self._unset.acquire(timeout=-1 if seconds == inf else max(0.0, seconds)) or self._set
+
+
+class Background:
+    """Work that may outlast its caller. A thread cannot be cancelled: it ends when its connection does."""
+
+    def spawn(self, work: Callable[[], object]) -> bool:
+        """Run `work` in a thread. Return False if none can start."""
+        return spawn(work)
+
+    def within(
+        self,
+        until: float,
+        work: Callable[[], T],
+        late: Callable[[T], object] | None = None,
+        timeout: Callable[[], Exception] = no_answer,
+    ) -> T:
+        """Return the result of `work`, or raise its error. Raises the error of `timeout` at `until`.
+
+        Resolving a name cannot be interrupted, and redis-py loses a signal's exception while it connects. So the work
+        has a thread, and `late` gets a result that the caller has not waited for. If no thread can start, the work
+        runs in the calling thread for as long as it takes.
+        """
+        if until == inf:
+            return work()
+        results: list[T] = []
+        errors: list[BaseException] = []
+        done, context = Flag(), contextvars.copy_context()
+        decided = threading.Lock()  # taken by the thread when it has ended in time, else by the caller
+
+        def run() -> None:
+            try:
+                results.append(context.run(work))
+            except BaseException as error:  # noqa: BLE001 - raised by the caller
+                errors.append(error)
+            if decided.acquire(blocking=False):
+                done.set()
+            elif results and late is not None:
+                late(results[0])
+
+        if not spawn(run):
+            return work()
+        try:
+            done.wait(until - boottime())
+        finally:
+            is_late = decided.acquire(blocking=False)
+        if is_late:
+            raise timeout()
+        if errors:
+            raise errors.pop()
+        return results[0]
+
+    def cancel(self) -> None:
+        """Do nothing."""
+
+    def ended(self) -> None:
+        """Do nothing."""
+
+
+class Local(Generic[T]):
+    """A value that each process creates for itself."""
+
+    def __init__(self, create: Callable[[], T], close: Callable[[T], object]) -> None:
+        self._create, self._close = create, close
+        self._values: dict[tuple[int, type], T] = {}
+        self._is_closed = False
+
+    def get(self) -> T:
+        """Return the value of this process."""
+        if (value := self._values.get(key := scheduler())) is None:
+            value = self._values.setdefault(key, self._create())
+            self._values = {key: value}
+            if self._is_closed:
+                self._close(value)
+        return value
+
+    def close(self) -> None:
+        """Close the value of this process, and those of its later children."""
+        self._is_closed = True
+        self._close(self.get())

@@ -1,0 +1,113 @@
+"""Run flows that mostly sleep, such as the watch for a lease's `maxHold`, without a thread for each.
+
+The poller keeps their time. It must never wait for Redis, so workers make the calls, and end when no call is due.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from math import inf
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from weakref import WeakKeyDictionary
+
+from konductor_core.drivers.thread_runtime.poller import POLL_INTERVAL, poll
+from konductor_core.drivers.thread_runtime.runtime import spawn
+from konductor_core.errors import KonductorError
+from konductor_core.flows.protocol.steps import Sleep
+from konductor_core.values.clock import boottime
+from konductor_core.values.interruptions import tolerate
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from konductor_core.drivers.thread_runtime.runtime import Flag
+    from konductor_core.flows.protocol.steps import Flow
+
+__all__ = ["Watch"]
+
+T = TypeVar("T")
+
+MAX_WORKERS: Final = 8
+"""Threads of one client. Beyond the first, they start only while calls are late."""
+
+
+class _Workers:
+    """The calls that are due in one client, so that its silent Redis delays no other client."""
+
+    def __init__(self) -> None:
+        self.due: deque[Callable[[], None]] = deque()
+        self._running: list[None] = []  # a list, because threads can append and pop without a lock
+
+    def start(self, most: int) -> None:
+        """Start a worker if a call is due and fewer than `most` run."""
+        if self.due and len(self._running) < most:
+            self._running.append(None)
+            if not spawn(self._work):
+                self._running.pop()
+
+    def _work(self) -> None:
+        try:
+            while self.due:  # no other thread comes between this line and the next
+                self.due.popleft()()
+        finally:
+            self._running.pop()
+
+
+_WORKERS: Final[WeakKeyDictionary[object, _Workers]] = WeakKeyDictionary()
+"""By the servers of a driver, which a forked child makes anew."""
+
+
+class Watch(Generic[T]):
+    """Runs a flow until `stop` is set. If the flow ends before that, `done` gets its result."""
+
+    def __init__(self, driver: Any, flow: Flow[T], done: Callable[[T], object], stop: Flag) -> None:  # noqa: ANN401 - the driver is a layer above
+        self._driver, self._flow, self._done, self._stop = driver, flow, done, stop
+        self._workers = _WORKERS.setdefault(driver.servers, _Workers())
+        self._wakes_at: float | None = boottime()
+        """The end of the flow's sleep; None once the flow has ended."""
+        self._is_awake = False
+
+    def start(self) -> None:
+        """Begin by the next poll."""
+        with tolerate(RuntimeError):  # no thread can start
+            poll(self._check, boottime() + POLL_INTERVAL)
+
+    def _check(self) -> float | None:
+        is_awake = self._is_awake  # before `_wakes_at`, since a worker writes the two in the other order
+        wakes_at, now = self._wakes_at, boottime()
+        if wakes_at is None or self._stop.is_set():
+            return None
+        if now < wakes_at:
+            return wakes_at
+        if is_awake:
+            self._workers.start(MAX_WORKERS if now > wakes_at + POLL_INTERVAL else 1)
+        else:
+            self._is_awake, self._wakes_at = True, now
+            self._workers.due.append(self._resume)
+            self._workers.start(1)
+        return inf
+
+    def _resume(self) -> None:
+        wakes_at = None
+        try:
+            if not self._stop.is_set():
+                wakes_at = self._driver.run(self._until_sleep())
+        finally:
+            self._wakes_at = wakes_at
+            self._is_awake = False
+
+    def _until_sleep(self) -> Flow[float | None]:
+        """Pass on the flow's steps up to its next sleep. Return the end of that sleep, or None after the flow's end."""
+        try:
+            step = next(self._flow)
+            while not (isinstance(step, Sleep) and step.seconds > 0):
+                try:
+                    result = yield step
+                except KonductorError as error:
+                    step = self._flow.throw(error)
+                else:
+                    step = self._flow.send(result)
+        except StopIteration as end:
+            self._done(end.value)
+            return None
+        return boottime() + step.seconds

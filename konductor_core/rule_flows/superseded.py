@@ -1,0 +1,191 @@
+"""Superseded work is neither done nor failed. Finds what has ended because of it, for the controller and local runs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from konductor_core.conditions.selections import is_of_run
+from konductor_core.errors import InvalidInput, NotFound
+from konductor_core.flows.holds import TendedHold, Verdict, judge_barrier, read_hold
+from konductor_core.flows.maintenance.upkeep import note_hold
+from konductor_core.flows.protocol.objects import resolve
+from konductor_core.flows.reading.snapshots import glance
+from konductor_core.models import BarrierStatus, GateStatus, WaitGroupStatus
+from konductor_core.rules.arrivals.attempts import Attempt
+from konductor_core.rules.arrivals.jobs import Job
+from konductor_core.rules.arrivals.outcomes import fatal_waits, is_job_superseded, real_successes
+from konductor_core.rules.wait_for.subjects import subject_fact
+from konductor_core.storage.keys import ObjectKeys
+from konductor_core.values.identity import Kind, ObjectRef
+from konductor_core.values.kube_objects import KubeJob, KubeObject
+from konductor_core.values.names import unescaped
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Sequence
+
+    from konductor_core.conditions.facts import Fact
+    from konductor_core.flows.maintenance.upkeep import Expected
+    from konductor_core.flows.protocol.steps import Flow
+    from konductor_core.models import Failure, Status
+    from konductor_core.values.shapes import Json
+
+    JobFinder = Callable[[str], Sequence[tuple[Job, Sequence[Attempt]]]]
+    """Returns the Jobs of a name or a selector, each with its pods."""
+
+__all__ = [
+    "are_superseded",
+    "fact_and_fatal_waits",
+    "job_fact_and_fatal_waits",
+    "judge_hold",
+    "with_followers",
+    "workload_fact",
+]
+
+
+def _no_jobs(_name: str) -> tuple[()]:
+    return ()
+
+
+def are_superseded(namespace: str, waits: Iterable[str], find_jobs: JobFinder = _no_jobs) -> Flow[bool]:
+    """Tell if some of these objects are closed, and each of those only because of superseded work.
+
+    A wait may also be for Jobs. If one of them has ended in a wait of its own, that wait decides.
+    """
+    has_superseded = False
+    pending = list(waits)
+    for wait in pending:
+        if wait.startswith(("job/", "job[")):
+            for job, pods in _awaited_jobs(wait, find_jobs):
+                if is_job_superseded(job, pods):
+                    has_superseded = True
+                elif job.outcome == "Failed" and not fatal_waits(pods):
+                    return False
+                elif job.outcome != "Complete":
+                    pending += [earlier for earlier in fatal_waits(pods) if earlier not in pending]
+            continue
+        status = yield from _read(namespace, wait)
+        if isinstance(status, BarrierStatus | WaitGroupStatus | GateStatus) and status.is_superseded:
+            has_superseded = True
+        elif status is None or status.phase not in {"Open", "Done"}:
+            return False
+    return has_superseded
+
+
+def _awaited_jobs(wait: str, find_jobs: JobFinder) -> Sequence[tuple[Job, Sequence[Attempt]]]:
+    """Return the Jobs of `job/x` or `job[app=x]`. `job[app=x]/v2` selects only those of the run v2."""
+    if wait.startswith("job/"):
+        return find_jobs(wait.removeprefix("job/"))
+    labels, _, key = wait.removeprefix("job[").partition("]")
+    run = unescaped(key.removeprefix("/"))
+    # A Job without known pods may be of this run. It cannot show as superseded, but it can have failed.
+    return [
+        (job, pods)
+        for job, pods in find_jobs(f"[{labels}]")
+        if not pods or is_of_run(pods[0].run, run, is_selected=True)
+    ]
+
+
+def _read(namespace: str, wait: str) -> Flow[Status | None]:
+    """Read an object such as `barrier/x/v2`. The key may be a run, which counts only if the object is keyed."""
+    try:
+        ref = ObjectRef.parse(wait, namespace)
+        ref = yield from resolve(ref.parent, ref.key)
+        status: Status = yield from glance(ObjectKeys(namespace, Kind(ref.kind), ref.name, ref.key))
+    except (InvalidInput, NotFound):
+        return None
+    return status
+
+
+def with_followers(
+    place: ObjectRef, expected: Collection[Expected], before: Iterable[Failure] = (), find_jobs: JobFinder = _no_jobs
+) -> Flow[list[Expected]]:
+    """Return the participants of a barrier or wait group, with `follows_superseded` set in their failures.
+
+    A failure that needs no action in the object's list, or in that from `before` a deletion of the key, stays so. Its
+    pods, or what it waited for, may be gone by now.
+    """
+    failures = [row.failure for row in expected if row.failure]
+    if not any(failure.needs_action for failure in failures):
+        return list(expected)
+    status = yield from _read(place.namespace, place.id)
+    listed = status.failures if isinstance(status, BarrierStatus | WaitGroupStatus) else ()
+    excused = [failure for failure in (*before, *listed) if not failure.needs_action]
+    follows: dict[tuple[str, ...], bool] = {}
+    if any(failure.is_superseded for failure in failures):
+        follows[(place.id,)] = True  # else a participant that also waits here would be its own cause
+    rows = []
+    for row in expected:
+        failure = row.failure
+        if failure and failure.needs_action and (known := _same_among(excused, failure)):
+            failure = replace(failure, is_superseded=known.is_superseded, follows_superseded=known.follows_superseded)
+        elif failure and failure.needs_action:
+            if row.fatal_waits not in follows:
+                follows[row.fatal_waits] = yield from are_superseded(place.namespace, row.fatal_waits, find_jobs)
+            failure = replace(failure, follows_superseded=follows[row.fatal_waits])
+        rows.append(row._replace(failure=failure))
+    return rows
+
+
+def _same_among(reports: Iterable[Failure], failure: Failure) -> Failure | None:
+    """Return the earlier report of a failure. Each leader dates the deletion of a Job in its own way."""
+    for report in reports:
+        if (report.id, report.job or report.pod) != (failure.id, failure.job or failure.pod):
+            continue
+        are_deleted = report.job_state == failure.job_state == "deleted"
+        if report.at_ms == failure.at_ms or (are_deleted and report.job_time_ms == failure.job_time_ms):
+            return report
+    return None
+
+
+def judge_hold(hold: TendedHold, barrier: ObjectRef) -> Flow[Verdict]:
+    """Return what a barrier means for its hold, and tell a waiting one whether the hold is superseded.
+
+    No roster may ever show that: the Jobs that would open the barrier need not have been created.
+    """
+    verdict = yield from judge_barrier(hold, barrier)
+    if verdict != "keep":
+        return verdict
+    is_superseded = False
+    for lock in tuple(hold.seen):
+        record = yield from read_hold(lock, hold.holder)
+        is_superseded |= record is not None and record.state == "superseded"
+    ref = yield from resolve(barrier.parent, barrier.key)
+    keys = ObjectKeys(ref.namespace, Kind.BARRIER, ref.name, ref.key)
+    yield from note_hold(keys, hold.holder, is_superseded=is_superseded)
+    return verdict
+
+
+def workload_fact(kind: str, body: Json, pods: Sequence[Attempt] = ()) -> Flow[Fact]:
+    """Return the state of a Pod, a Deployment, or a Job with its `pods`. What Konductor has stopped is no success."""
+    fact, waits = fact_and_fatal_waits(kind, body, pods)
+    if waits and (yield from are_superseded(KubeObject(body).namespace, waits)):
+        return fact.superseded()
+    return fact
+
+
+def fact_and_fatal_waits(kind: str, body: Json, pods: Sequence[Attempt]) -> tuple[Fact, tuple[str, ...]]:
+    """Return what `workload_fact` knows without Redis, and the waits that may yet show a failure as superseded."""
+    fact = subject_fact(kind, body)
+    if kind == "Job" and pods:
+        return job_fact_and_fatal_waits(fact, Job.progress_of(KubeJob(body)), pods)
+    if kind == "Pod" and (pod := Attempt.read(body)):
+        pods = [pod]
+        if pod.is_superseded:
+            return fact.superseded(), ()
+        if pod.is_false_success:
+            return fact.stopped(), ()
+    return fact, fatal_waits(pods) if "Failed" in fact.states else ()
+
+
+def job_fact_and_fatal_waits(fact: Fact, job: Job, pods: Sequence[Attempt]) -> tuple[Fact, tuple[str, ...]]:
+    """Return the same for a Job, from the `fact` in its status."""
+    done = real_successes(job, pods)
+    fact = replace(fact, amount=done)
+    if job.outcome == "Complete" and done == job.succeeded:
+        return fact, ()
+    if is_job_superseded(job, pods):
+        return fact.superseded(), ()
+    if job.outcome == "Complete":
+        return fact.stopped(), ()
+    return fact, fatal_waits(pods) if "Failed" in fact.states else ()

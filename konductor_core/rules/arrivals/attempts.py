@@ -1,0 +1,438 @@
+"""Pods as attempts at some work: who they are at which barriers and wait groups, and how they have ended."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field, replace
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from konductor_core.check.commands import PROGRAM, steps_of
+from konductor_core.conditions.evaluate import reference_of
+from konductor_core.errors import Failed, InvalidInput, Superseded, WaitTimeout
+from konductor_core.models.wait_conditions import JobSelector
+from konductor_core.pods.annotations import (
+    ACQUIRER,
+    ARRIVES,
+    KEEPER,
+    LEASE_LOST,
+    MAX_HOLD_EXCEEDED,
+    POOL,
+    PREFIX,
+    SCHEDULING_GATE,
+    STOPPED,
+    SUPERSEDED,
+    WORK,
+)
+from konductor_core.pods.coordination import Coordination
+from konductor_core.values import legacy
+from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import ENDED_PHASES, KubePod, command_of, is_own_container, moment_ms
+from konductor_core.values.participants import COPY, VARIABLES
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from konductor_core.check.steps import Step
+
+__all__ = [
+    "PASSED_DEADLINE",
+    "UNKNOWN",
+    "ArrivalTarget",
+    "Attempt",
+    "Exit",
+    "called",
+    "coordination",
+    "exit_of",
+    "is_expiring",
+    "is_superseded",
+    "main_phase",
+]
+
+UNKNOWN: Final = "*"
+"""The arrival ID of a command that takes it from a variable, or has none."""
+_STOP_REQUESTS: Final = frozenset({SUPERSEDED, MAX_HOLD_EXCEEDED})
+"""The reasons for which Konductor stops a pod that still has its leases."""
+PASSED_DEADLINE: Final = 1
+"""The `activeDeadlineSeconds` that stop a pod at once. The API lets a deadline only shrink, and none is shorter."""
+MESSAGE_LENGTH: Final = 600
+ERROR_LENGTH: Final = 200
+COMMAND_LENGTH: Final = 65_536
+"""The longest command, in characters, that is searched for calls of koncli."""
+
+
+class ArrivalTarget(NamedTuple):
+    """An object at which a pod arrives, such as `barrier/x`, and the ID if its command names one.
+
+    `on` is a value of the annotation `arrive-on`, `command` for a call of koncli, or `gang` for a Job's pod that waits
+    at the barrier at which it arrives on start.
+    """
+
+    object: str
+    on: str
+    arrival: str = ""
+
+
+class Exit(NamedTuple):
+    """The end of a container that has failed. Only Konductor's own containers show their `message`."""
+
+    container: str = ""
+    code: int = 0
+    reason: str = ""
+    message: str = ""
+
+    @property
+    def ends_wait(self) -> bool:
+        """True if one of Konductor's containers has given up its wait."""
+        codes = {WaitTimeout.exit_code, Failed.exit_code, Superseded.exit_code}
+        return is_own_container(self.container) and self.code in codes
+
+    @property
+    def description(self) -> str:
+        """What has happened, or nothing. The exit code of Konductor's own container would tell a user nothing."""
+        if not self.container:
+            return ""
+        reason = "" if self.reason in {"", "Error"} else f" ({self.reason})"
+        if not is_own_container(self.container) or self.code == Superseded.exit_code:  # see `legacy.failure_facts`
+            return f"container {self.container} exited with code {self.code}{reason}"
+        if self.message:  # without its advice, which is out of date once the report is read
+            return re.split(r"; | \(", self.message)[0][:ERROR_LENGTH]
+        if self.code == WaitTimeout.exit_code:
+            return "its wait timed out"
+        return f"its wait or acquire did not succeed{reason}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Attempt:
+    """A pod that arrives somewhere, or that Konductor has ended.
+
+    `work` and `is_pool` are what the webhook has found; a pod of an earlier release has no `work`. `phase` is that of
+    its main containers, and `finished` is true once they were seen ended with nothing stopping them. `stopped` says
+    what is stopping it, if anything. Its annotations have `awaited` some objects, and its commands make `called_waits`.
+
+    With `stops_on_loss`, Konductor stops the pod when it has `lost_lease`. Whether its keeper has done that is only
+    known when the keeper has ended; until then the pod `awaits_keeper`.
+
+    Its annotations acquire `locks`, perhaps for the `hold` with this holder. No arrival depends on these.
+    """
+
+    namespace: str
+    name: str
+    uid: str
+    targets: tuple[ArrivalTarget, ...]
+    awaited: tuple[str, ...] = ()
+    called_waits: tuple[str, ...] = ()
+    gated_for: tuple[str, ...] = ()
+    """The Jobs, selectors and latches of its namespace in its `wait-for`, unless it has passed its scheduling gate."""
+    locks: tuple[str, ...] = field(default=(), compare=False)
+    hold: str = field(default="", compare=False)
+    run: str = ""
+    job: str = ""
+    job_uid: str = ""
+    index: str = ""
+    work: str = ""
+    is_pool: bool = False
+    given: str = ""
+    is_last_try: bool = True
+    restarts: bool = False
+    stops_on_loss: bool = False
+    phase: str = ""
+    finished: bool = False
+    stopped: str = ""
+    lost_lease: bool = False
+    awaits_keeper: bool = False
+    exit: Exit = field(default_factory=Exit)
+    created_ms: int = 0
+    ended_ms: int = 0
+    deleted_ms: int = field(default=0, compare=False)
+    gone: bool = False
+
+    @property
+    def key(self) -> ObjectRef:
+        """The reference to the pod."""
+        return ObjectRef("Pod", self.namespace, self.name)
+
+    @property
+    def ended(self) -> bool:
+        """True if its containers have stopped for good."""
+        return self.phase in ENDED_PHASES
+
+    @property
+    def is_over(self) -> bool:
+        """True if it has ended or was deleted."""
+        return (self.ended and not self.awaits_keeper) or self.gone
+
+    @property
+    def is_gone_unstarted(self) -> bool:
+        """True if it was deleted before it started. An unscheduled pod vanishes without a final phase."""
+        return self.gone and self.phase == "Pending"
+
+    @property
+    def over_ms(self) -> int:
+        """The time of its end, or of its deletion before its start; its creation if that deletion has no time."""
+        return (self.deleted_ms or self.created_ms) if self.is_gone_unstarted else self.ended_ms
+
+    @property
+    def is_template(self) -> bool:
+        """True if it only stands for the pods that its Job makes."""
+        return bool(self.job_uid) and self.uid.startswith(self.job_uid) and self.name == self.job
+
+    @property
+    def has_exited_cleanly(self) -> bool:
+        """True if it has exited with 0, and Konductor has not stopped it."""
+        return self.phase == "Succeeded" and not (self.lost_lease or self.awaits_keeper)
+
+    @property
+    def has_succeeded(self) -> bool:
+        """True if it has succeeded with nothing stopping it. A program may exit with 0 on SIGTERM."""
+        return self.has_exited_cleanly and self.finished
+
+    @property
+    def is_false_success(self) -> bool:
+        """True if Konductor has stopped it, and its Job may take that for a success."""
+        return self.lost_lease and self.phase != "Failed"
+
+    @property
+    def is_superseded(self) -> bool:
+        """True if `onConflict` has ended the acquire of its annotations, or the work after it."""
+        return _is_superseded(self.stopped, self.exit)
+
+    @property
+    def is_ended_by_konductor(self) -> bool:
+        """True if it was superseded, or stopped after the loss of a lease. Its Job's status does not show that."""
+        return self.lost_lease or self.is_superseded
+
+    @property
+    def has_failed_by_itself(self) -> bool:
+        """True if it has failed or lost a lease, and was neither superseded nor deleted by others."""
+        return not self.is_superseded and (self.lost_lease or (self.finished and self.phase == "Failed"))
+
+    @property
+    def stop_reason(self) -> str:
+        """The reason for which it was stopped, such as `MaxHoldExceeded` or `Evicted`. Empty if it was not."""
+        return LEASE_LOST if self.lost_lease and self.stopped not in _STOP_REQUESTS else self.stopped
+
+    @property
+    def why(self) -> str:
+        """The cause of its failure: `container main exited with code 137 (OOMKilled)`. Empty if none is known."""
+        is_killed_in_wait = self.stopped and is_own_container(self.exit.container) and not self.exit.ends_wait
+        exited = "" if is_killed_in_wait else self.exit.description
+        stopped = self.stop_reason
+        return ", ".join(filter(None, (stopped and f"the pod was stopped ({stopped})", exited)))
+
+    def failed_waits(self, *, is_cut_short: bool = False) -> list[str]:
+        """Return the objects in whose wait it may have failed, with its run. Only a closed one can have been that."""
+        container, code, _, message = self.exit
+        is_own, has_given_up = is_own_container(container), code in {WaitTimeout.exit_code, Failed.exit_code}
+        if has_given_up and is_own and (named := legacy.object_in(message)):
+            return [named]
+        waits: tuple[str, ...] = ()
+        conditions: tuple[str, ...] = ()
+        if is_cut_short or self.stopped in {"DeadlineExceeded", "WaitFailed", "WaitTimedOut"}:
+            waits = self.awaited if is_own or not container else ()
+            conditions = self.gated_for
+        elif has_given_up:
+            waits = self.awaited if is_own else self.called_waits
+        refs = [ObjectRef.parse(wait, self.namespace) for wait in waits]
+        return [*(ref._replace(key=ref.key or self.run).id for ref in refs), *conditions]
+
+    def chosen_id(self, target: ArrivalTarget) -> str:
+        """Return the arrival ID that its command or its annotation names for one of its targets, or nothing."""
+        return self.given if target.arrival in {"", UNKNOWN} else target.arrival
+
+    def object_of(self, target: ArrivalTarget) -> ObjectRef:
+        """Return the object of one of its targets, without the run."""
+        return ObjectRef.parse(target.object, self.namespace)
+
+    def after(self, before: Attempt) -> Attempt:
+        """Return what is known of a pod that was seen `before`: no later deletion changes how it has ended."""
+        latest = self if self.exit.code else replace(self, exit=before.exit)
+        if self.stopped and before.exit.ends_wait and self.exit.container == before.exit.container:
+            latest = replace(self, exit=before.exit, targets=before.targets)  # the deletion has hit a restart
+        if before.finished or (before.ended and not self.ended):
+            latest = replace(before, gone=self.gone)
+        awaits_keeper = self.awaits_keeper and before.awaits_keeper
+        return replace(latest, lost_lease=self.lost_lease or before.lost_lease, awaits_keeper=awaits_keeper)
+
+    @classmethod
+    def of(cls, body: Mapping[str, Any]) -> Attempt | None:
+        """Return the attempt that a pod of the API is; None unless it arrives somewhere or Konductor has ended it."""
+        pod = cls.read(body)
+        return pod if pod and (pod.targets or pod.is_ended_by_konductor) else None
+
+    @classmethod
+    def read(cls, body: Mapping[str, Any]) -> Attempt | None:
+        """Return any pod of the API as an attempt; None if it is not coordinated, or has invalid annotations."""
+        pod = KubePod(body)
+        try:
+            asked = coordination(tuple(each for each in pod.annotations.items() if each[0].startswith(PREFIX)))
+        except InvalidInput:
+            return None
+        return cls.from_pod(pod, asked) if asked.inject else None
+
+    @classmethod
+    def from_pod(cls, pod: KubePod, asked: Coordination) -> Attempt:
+        """Return a pod as an attempt, given what its annotations ask for."""
+        annotations, targets = pod.annotations, _targets(asked, pod)
+        if is_superseded(pod) or not asked.is_last_try:  # its failure does not complete its work
+            targets = tuple(each._replace(on="success") if each.on == "completion" else each for each in targets)
+        phase = main_phase(pod, asked.main_containers)
+        ended = phase in ENDED_PHASES
+        return cls(
+            namespace=pod.namespace,
+            name=pod.name,
+            uid=pod.uid,
+            targets=targets,
+            awaited=tuple(wait.id for wait in asked.waits),
+            called_waits=tuple(step.ref.id for step in called(pod.spec, pod.namespace) if step.verb == "wait"),
+            gated_for=_gated_for(asked, pod),
+            locks=tuple(acquire.ref(pod.namespace).relative_to(pod.namespace) for acquire in asked.acquires),
+            hold=asked.hold_holder(pod.job.name, pod.job.uid) if pod.job.uid or asked.hold_until != "job" else "",
+            run=asked.run,
+            job=pod.job.name,
+            job_uid=pod.job.uid,
+            index=pod.index,
+            work=annotations.get(WORK, ""),
+            is_pool=POOL in annotations,
+            is_last_try=asked.is_last_try,
+            given=asked.arrival_id,
+            restarts=pod.spec.get("restartPolicy") == "Always",
+            stops_on_loss=asked.on_lost != "continue" or STOPPED in annotations,
+            phase=phase,
+            finished=ended and not pod.is_interrupted and not is_expiring(pod),
+            stopped=_stopped(pod),
+            lost_lease=STOPPED in annotations or _has_signalled(pod),
+            awaits_keeper=asked.on_lost == "signal" and not pod.has_ended,
+            exit=exit_of(pod),
+            created_ms=pod.created_ms,
+            ended_ms=_ended_ms(pod, asked.main_containers) if ended else 0,
+            deleted_ms=_deleted_ms(pod),
+        )
+
+
+@lru_cache(maxsize=100)
+def coordination(annotations: tuple[tuple[str, str], ...]) -> Coordination:
+    """Parse annotations. The pods of a Job have the same ones, and each change of a pod is looked at several times."""
+    return Coordination.from_annotations(dict(annotations))
+
+
+def _gated_for(asked: Coordination, pod: KubePod) -> tuple[str, ...]:
+    if {"name": SCHEDULING_GATE} not in (pod.spec.get("schedulingGates") or ()):
+        return ()
+    awaited = []
+    for condition in asked.conditions:
+        ref = reference_of(condition, pod.namespace)
+        if ref.namespace != pod.namespace:
+            continue
+        if ref.kind == "Job" and not isinstance(condition, JobSelector):
+            awaited.append(ref.id)
+        elif condition.wanted in {"Open", "Done"} or (ref.kind == "Job" and condition.wanted == "Complete"):
+            awaited.append(ref._replace(key=ref.key or asked.run).id)
+    return tuple(awaited)
+
+
+def _targets(asked: Coordination, pod: KubePod) -> tuple[ArrivalTarget, ...]:
+    found = {}
+    variables = (each.get("name") for container in pod.app_containers for each in container.get("env") or ())
+    has_id = VARIABLES["attempt"] in variables
+    for step in called(pod.spec, pod.namespace):
+        if step.verb == "arrive" and step.ref.kind in ARRIVES:
+            arrival = step.arrival or ("" if has_id and step.ref.kind == "Barrier" else UNKNOWN)
+            found[step.ref.id] = ArrivalTarget(step.ref.id, "command", arrival)
+    for each in asked.arrives:
+        found[each.id] = ArrivalTarget(each.id, "gang" if pod.job.uid and asked.meets_at(each) else asked.arrive_on)
+    return tuple(found.values())
+
+
+def called(spec: Mapping[str, Any], namespace: str) -> Iterator[Step]:
+    """Yield the waits and arrivals that the commands of a pod make with koncli, where their object is certain."""
+    for container in (*(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+        words = command_of(container)
+        is_copy = any(each.get("name") == COPY for each in container.get("env") or ())
+        if not is_copy and sum(map(len, words)) <= COMMAND_LENGTH and any(PROGRAM in each for each in words):
+            yield from _called(words, namespace)
+
+
+@lru_cache(maxsize=100)
+def _called(words: tuple[str, ...], namespace: str) -> tuple[Step, ...]:
+    if any("KONDUCTOR_RUN=" in each for each in words):
+        return ()
+    try:
+        steps = [each for each in steps_of(words, namespace) if each.verb in {"wait", "arrive"}]
+    except (RecursionError, ValueError):  # no command of a user may end a watch
+        return ()
+    return tuple(
+        each for each in steps if each.ref.namespace == namespace and not (each.run or {"$", "`"} & set(each.ref.key))
+    )
+
+
+def main_phase(pod: KubePod, names: Sequence[str]) -> str:
+    """Return the phase that a pod would have with only these containers; its own if it lacks one of them."""
+    containers = [container for container in pod.app_containers if container.get("name") in names]
+    if not names or len(containers) < len(set(names)) or (pod.phase == "Failed" and pod.status.get("reason")):
+        return pod.phase
+    states = {each["name"]: each.get("state") or {} for each in pod.app_statuses}
+    codes = [(states.get(container["name"], {}).get("terminated") or {}).get("exitCode") for container in containers]
+    for container, code in zip(containers, codes, strict=True):
+        policy = container.get("restartPolicy") or pod.spec.get("restartPolicy")
+        may_restart = container.get("restartPolicyRules") or not (
+            policy == "Never" or (policy, code) == ("OnFailure", 0)
+        )
+        if code is None or (may_restart and not pod.has_ended):
+            return pod.phase
+    return "Failed" if any(codes) else "Succeeded"
+
+
+def _has_signalled(pod: KubePod) -> bool:
+    """Tell if the termination message of the pod's keeper says that it has stopped the pod's processes."""
+    keepers = (each for each in pod.init_statuses if each["name"] == KEEPER)
+    ends = ((keeper.get(state) or {}).get("terminated") or {} for keeper in keepers for state in ("state", "lastState"))
+    return any(end.get("message", "").startswith(LEASE_LOST) for end in ends)
+
+
+def is_expiring(pod: KubePod) -> bool:
+    """Tell if Konductor has stopped a pod by its deadline, and the kubelet has yet to report its end."""
+    return STOPPED in pod.annotations and pod.spec.get("activeDeadlineSeconds") == PASSED_DEADLINE and not pod.has_ended
+
+
+def _stopped(pod: KubePod) -> str:
+    if pod.annotations.get(STOPPED) in _STOP_REQUESTS:
+        return str(pod.annotations[STOPPED])
+    if pod.status.get("reason") == SUPERSEDED:  # it was failed behind its gate, which no later deletion changes
+        return SUPERSEDED
+    if pod.is_interrupted:
+        return str(pod.condition("DisruptionTarget").get("reason") or "Deleted")
+    return str(pod.status.get("reason", "")) if pod.phase == "Failed" else ""
+
+
+def exit_of(pod: KubePod) -> Exit:
+    """Return the last failure of a pod's first container that has one. Sidecars cannot fail a pod."""
+    sidecars = {each.get("name") for each in pod.init_containers if each.get("restartPolicy") == "Always"}
+    for each in (*pod.init_statuses, *pod.app_statuses):
+        end = (each.get("state") or {}).get("terminated") or (each.get("lastState") or {}).get("terminated") or {}
+        if end.get("exitCode") and (name := each["name"]) not in sidecars:
+            message = legacy.last_error(end.get("message", "")) if is_own_container(name) else ""
+            return Exit(name, end["exitCode"], end.get("reason", ""), message[:MESSAGE_LENGTH])
+    return Exit()
+
+
+def is_superseded(pod: KubePod) -> bool:
+    """Tell if `onConflict` has ended the acquire of a pod's annotations, or the work after it."""
+    return _is_superseded(_stopped(pod), exit_of(pod))
+
+
+def _is_superseded(stopped: str, end: Exit) -> bool:
+    return stopped == SUPERSEDED or end[:2] == (ACQUIRER, Superseded.exit_code)
+
+
+def _deleted_ms(pod: KubePod) -> int:
+    """Return when the deletion of a pod was requested, or 0. Its timestamp is the end of the grace period."""
+    grace_ms = int(pod.metadata.get("deletionGracePeriodSeconds") or 0) * 1000
+    return max(0, moment_ms(pod.metadata.get("deletionTimestamp")) - grace_ms)
+
+
+def _ended_ms(pod: KubePod, names: Sequence[str]) -> int:
+    states = [each.get("state") or {} for each in pod.app_statuses if not names or each["name"] in names]
+    ends = [moment_ms(state["terminated"].get("finishedAt")) for state in states if "terminated" in state]
+    changes = [moment_ms(each.get("lastTransitionTime")) for each in pod.conditions]
+    return max(ends, default=0) or max(changes, default=0)

@@ -1,0 +1,79 @@
+"""Warns of a new Job whose barrier an earlier run has left open. The webhook and the controller share this rule."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.models.failures import command_line
+from konductor_core.pods.annotations import Annotation
+from konductor_core.rules.schedules import FIRST_CREATED, cron_job_of, work_of
+from konductor_core.values.holds import HoldEnd
+from konductor_core.values.identity import Kind
+from konductor_core.values.kube_objects import moment_ms
+
+if TYPE_CHECKING:
+    from konductor_core.models import BarrierSpec
+    from konductor_core.rules.arrivals.attempts import Attempt
+    from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.kube_objects import KubeJob
+    from konductor_core.values.shapes import Json
+
+__all__ = ["BarrierUse", "barrier_uses", "earlier_run_warning"]
+
+
+class BarrierUse(NamedTuple):
+    """A barrier at which a pod arrives, or that ends its hold. The key may be a run, which an unkeyed barrier ignores.
+
+    `arrival_id` is empty unless the pod chooses its own.
+    """
+
+    ref: ObjectRef
+    arrival_id: str = ""
+    is_gang: bool = False
+    is_hold: bool = False
+
+
+def barrier_uses(pod: Attempt) -> list[BarrierUse]:
+    """Return one use for each barrier that a pod expects to be closed."""
+    uses = {}
+    end = HoldEnd.of(pod.hold, pod.namespace)
+    if end and not {end.ref.id, end.ref.parent.id} & set(pod.awaited):  # else the pod is meant to follow the hold
+        uses[end.ref] = BarrierUse(end.ref, is_hold=True)
+    for target in pod.targets:
+        named = pod.object_of(target)
+        ref = named._replace(key=named.key or pod.run)
+        uses[ref] = BarrierUse(ref, pod.chosen_id(target), is_gang=target.on == "gang")
+    return [use for use in uses.values() if use.ref.kind == Kind.BARRIER]
+
+
+def earlier_run_warning(job: KubeJob, use: BarrierUse, spec: BarrierSpec, status: Json, created_ms: float = inf) -> str:
+    """Return the warning for a Job whose barrier an earlier run had opened by `created_ms`, or nothing.
+
+    `status` is the JSON of the barrier, or of its key.
+    """
+    # `koncli rerun` continues a run, and so does a JobSet that restarts its gang.
+    is_same_run = FIRST_CREATED in job.annotations or (use.is_gang and bool(job.manager))
+    was_open = status.get("phase") == "Open" and moment_ms(status.get("openedAt")) < created_ms
+    if is_same_run or spec.cyclic or not was_open:
+        return ""
+    if _may_be_late(use.arrival_id or work_of(job.metadata), spec, status, created_ms):
+        return ""
+    ref = use.ref if spec.keyed else use.ref.parent
+    effect = "nothing holds the lock between the steps" if use.is_hold else "its waiters do not wait for this Job"
+    command = command_line("koncli", "barrier", "reset", ref.target, "-n", ref.namespace)
+    remedy = "to start over, delete the Jobs, and before you apply them again run"
+    if cron_job_of(job.metadata) and not spec.keyed:
+        remedy = f"use a keyed barrier and {Annotation.RUN}, or before each run"
+    return f"{ref.id} is still open from an earlier run, so {effect}; {remedy}: {command}"
+
+
+def _may_be_late(work: str, spec: BarrierSpec, status: Json, created_ms: float) -> bool:
+    """Tell if a barrier that its quorum had opened still expected arrivals, and had none of this work."""
+    arrivals = status.get("arrivals") or []
+    earlier = [arrival["id"] for arrival in arrivals if moment_ms(arrival["at"]) < created_ms]
+    arrived_since = len(arrivals) - len(earlier)
+    if spec.quorum is None or status.get("arrived", 0) - arrived_since >= spec.expected:
+        return False
+    # The IDs of an Indexed Job are WORK/INDEX.
+    return not any(work in {arrival_id, arrival_id.rpartition("/")[0]} for arrival_id in earlier)

@@ -1,0 +1,215 @@
+"""Jobs as far as arrivals depend on them: the pods that they make, those that they count, and how they have ended."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, field, replace
+from functools import lru_cache
+from itertools import groupby
+from typing import TYPE_CHECKING, Any, Final
+
+from konductor_core.errors import InvalidInput
+from konductor_core.pods.annotations import ARRIVES, DONE_INDEXES
+from konductor_core.pods.variables import Variables
+from konductor_core.rules.arrivals.attempts import Attempt, called
+from konductor_core.rules.schedules import SCHEDULED, cron_job_of, is_by_hand, scheduled_time, work_of
+from konductor_core.values.identity import ObjectRef
+from konductor_core.values.kube_objects import JOB_INDEX, JOB_NAME, KubeJob
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+__all__ = ["Job", "is_within", "owes_arrivals", "pod_of", "ranges_of", "ranges_text"]
+
+Ranges = tuple[tuple[int, int], ...]
+
+MAX_TEMPLATES: Final = 1_000
+"""The most indexes that are known without their pods, where each index arrives at another place or under another ID."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Job:
+    """A Job. `completions` is 0 for a work queue. `outcome` is its final condition, `Complete` or `Failed`.
+
+    `completed` and `failed` are the indexes in its status, and `kept` those that `koncli rerun` does not repeat.
+    `counted` has the uids of pods without an index that it was seen to count as successes. It `is_controlled` if a
+    controller other than a CronJob owns it, which may repair a failure. `onConflict` dates it by `time_ms`.
+
+    `templates` has the pod that it would make, for participants of which no pod is known. With `by_index`, its pods
+    differ in their arrivals, and it has one for each index.
+    """
+
+    namespace: str
+    name: str
+    uid: str
+    work: str
+    labels: Mapping[str, str] = field(default_factory=dict, hash=False)
+    completions: int = 1
+    size: int = 1
+    by_index: bool = False
+    cron_job: str = ""
+    scheduled: str = ""
+    is_controlled: bool = False
+    succeeded: int = 0
+    completed: Ranges = ()
+    failed: Ranges = ()
+    kept: Ranges = ()
+    counted: tuple[str, ...] = ()
+    outcome: str = ""
+    reason: str = ""
+    created_ms: int = 0
+    time_ms: int = field(default=0, compare=False)
+    ended_ms: int = 0
+    templates: tuple[Attempt, ...] = ()
+    has_deletion_timestamp: bool = False
+    is_suspended: bool = False
+    gone: bool = False
+
+    @property
+    def key(self) -> ObjectRef:
+        """The reference to the Job."""
+        return ObjectRef("Job", self.namespace, self.name)
+
+    @property
+    def is_active(self) -> bool:
+        """True while it may still make pods."""
+        return not self.outcome and not self.gone
+
+    @property
+    def is_deleted(self) -> bool:
+        """True if it was deleted before it finished. `ended_ms` is the time of that, or 0 until it is known."""
+        return self.gone and not self.outcome
+
+    def counts(self, pods: Sequence[Attempt], index: str) -> bool:
+        """Tell if the Job takes the work of an index, or of these pods, for done."""
+        if index:
+            return is_within(index, self.completed)
+        if any(pod.is_pool for pod in pods):
+            return any(pod.uid in self.counted for pod in pods)
+        return self.succeeded > 0
+
+    def has_failed(self, index: str) -> bool:
+        """Tell if an index has used up its `backoffLimitPerIndex`."""
+        return is_within(index, self.failed)
+
+    def indexes(self, *, with_completed: bool) -> Iterator[str]:
+        """Yield the indexes that the Job has to do, with or without those that are complete."""
+        start = 0
+        for first, last in (*sorted(self.kept if with_completed else self.kept + self.completed), (self.size, 0)):
+            yield from map(str, range(start, min(first, self.size)))
+            start = max(start, last + 1)
+
+    def after(self, before: Job) -> Job:
+        """Return what is known of a Job that was seen `before`. Its status lists each counted pod for a moment only.
+
+        Once its deletion has begun, the successes that it counts may be pods that the deletion has stopped.
+        """
+        is_older = (before.outcome and not self.outcome) or before.succeeded > self.succeeded
+        latest = replace(before, gone=self.gone) if is_older else self
+        if not latest.outcome:
+            latest = replace(latest, ended_ms=(before.ended_ms or self.ended_ms) if self.gone else 0)
+        if before.has_deletion_timestamp:
+            return replace(latest, succeeded=before.succeeded, completed=before.completed, counted=before.counted)
+        return replace(latest, counted=tuple(dict.fromkeys((*before.counted, *self.counted))))
+
+    @classmethod
+    def progress_of(cls, job: KubeJob) -> Job:
+        """Return a Job with only what tells, together with its pods, whether it was stopped or superseded."""
+        return cls(
+            namespace=job.namespace,
+            name=job.metadata["name"],
+            uid=job.uid,
+            work=work_of(job.metadata),
+            succeeded=job.succeeded,
+            completed=ranges_of(job.status.get("completedIndexes") or ""),
+            failed=ranges_of(job.status.get("failedIndexes") or ""),
+            outcome=job.outcome,
+        )
+
+    @classmethod
+    def of(cls, body: Mapping[str, Any]) -> Job:
+        """Return the Job in an answer of the API."""
+        job = KubeJob(body)
+        metadata, spec, status = job.metadata, job.spec, job.status
+        known = {name: value for name, value in metadata.items() if name not in {"resourceVersion", "managedFields"}}
+        by_index, templates = _templates(json.dumps({"metadata": known, "spec": spec}))
+        moment = scheduled_time(metadata, None)
+        return replace(
+            cls.progress_of(job),
+            labels=job.own_labels,
+            completions=spec.get("completions") or 0,
+            size=job.size,
+            by_index=by_index,
+            cron_job=cron_job_of(metadata),
+            scheduled=job.annotations.get(SCHEDULED, ""),
+            is_controlled=bool(job.manager),
+            kept=ranges_of(job.template.annotations.get(DONE_INDEXES, "")),
+            counted=tuple((status.get("uncountedTerminatedPods") or {}).get("succeeded") or ()),
+            reason=job.reason,
+            created_ms=job.created_ms,
+            time_ms=0 if isinstance(moment, str) else int(moment.timestamp()) * 1000,
+            ended_ms=job.ended_ms,
+            templates=templates,
+            has_deletion_timestamp=job.is_deleting,
+            is_suspended=job.is_suspended,
+        )
+
+
+def owes_arrivals(job: KubeJob) -> bool:
+    """Tell if a Job of the API has work that arrives somewhere, by an annotation or by a command."""
+    annotations, steps = job.template.annotations, called(job.template.spec, job.namespace)
+    arrives = any(name in annotations for name in ARRIVES.values()) or any(step.verb == "arrive" for step in steps)
+    return arrives and job.spec.get("completions") != 0
+
+
+@lru_cache(maxsize=256)
+def _templates(text: str) -> tuple[bool, tuple[Attempt, ...]]:
+    """Return `by_index` and `templates` of a Job in JSON. Only the webhook knows the work of a manually created Job."""
+    job = KubeJob(json.loads(text))
+    by_index = any(JOB_INDEX in str(value) for value in job.template.annotations.values())
+    if is_by_hand(job.metadata):
+        return by_index, ()
+    try:
+        first = Attempt.of(pod_of(job))
+        if first is None or not by_index or Attempt.of(pod_of(job, index=1)) == replace(first, index="1"):
+            return False, () if first is None else (first,)
+        pods = (Attempt.of(pod_of(job, index=index)) for index in range(min(job.size, MAX_TEMPLATES)))
+        return True, tuple(replace(pod, uid=f"{pod.uid}/{pod.index}") for pod in pods if pod)
+    except InvalidInput:  # the webhook refuses its pods, or something else gives them a label that they need
+        return by_index, ()
+
+
+def ranges_of(text: str) -> Ranges:
+    """Return the first and last index of each range in `0,2-4`."""
+    return tuple((int(first), int(last or first)) for first, last in re.findall(r"(\d{1,10})(?:-(\d{1,10}))?", text))
+
+
+def is_within(index: str, ranges: Ranges) -> bool:
+    """Tell if one of the ranges has an index."""
+    return index.isdecimal() and any(first <= int(index[:10]) <= last for first, last in ranges)
+
+
+def ranges_text(indexes: Iterable[int]) -> str:
+    """Return indexes as `0,2-4`."""
+    runs = ([index for _, index in run] for _, run in groupby(enumerate(sorted(indexes)), lambda at: at[1] - at[0]))
+    return ",".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)
+
+
+def pod_of(job: KubeJob, cron_job: Mapping[str, Any] | None = None, index: int = 0) -> dict[str, Any]:
+    """Return a pod as a Job would make it, with values in place of variables. It has the Job's name and uid.
+
+    Raises `InvalidInput`.
+    """
+    added = {JOB_INDEX: str(index)} if job.is_indexed else {}
+    labels = {"job-name": job.name, JOB_NAME: job.name, **job.template.labels, **added}
+    annotations = {**job.template.annotations, **added}
+    names = {"name": job.name, "namespace": job.namespace, "uid": job.uid}
+    return {
+        "metadata": {
+            **names,
+            "annotations": Variables(labels, annotations, scheduled_time(job.metadata, cron_job)).replaced(),
+            "ownerReferences": [{**names, "kind": "Job", "controller": True}],
+        },
+        "spec": job.template.spec,
+    }

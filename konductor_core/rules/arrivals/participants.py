@@ -1,0 +1,183 @@
+"""Groups the pods of one Job, or one pod without a Job, into participants, and names the cause of each failure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from konductor_core.models.failures import Failure
+from konductor_core.rules.arrivals.attempts import UNKNOWN, Exit
+from konductor_core.rules.arrivals.jobs import is_within
+from konductor_core.values.participants import Participant, participant_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from konductor_core.rules.arrivals.attempts import ArrivalTarget, Attempt
+    from konductor_core.rules.arrivals.jobs import Job
+
+__all__ = ["Entry", "EntryGroup"]
+
+LONGEST_PREFIX: Final = 57
+"""The longest name of a Job that the generated names of its pods contain whole."""
+
+
+class Entry(NamedTuple):
+    """A pod at one object, and the participant that it is there."""
+
+    pod: Attempt
+    target: ArrivalTarget
+    participant: Participant
+
+    @property
+    def is_by_controller(self) -> bool:
+        """True if the pod does not arrive by itself."""
+        return self.target.on in {"success", "completion"}
+
+    @property
+    def leaves(self) -> bool:
+        """True if its own arrival ends with the pod: the pod that replaces it arrives again, and would count twice."""
+        is_by_pod_uid = self.participant.pool or (self.pod.job_uid and not self.pod.work and not self.pod.given)
+        return self.target.on == "gang" or (self.target[1:] in {("command", ""), ("start", "")} and bool(is_by_pod_uid))
+
+    @property
+    def withdraws_earlier(self) -> bool:
+        """True if the pod does the work again that an earlier arrival under its ID stands for.
+
+        One that first waits for the same object does not: it works for the next cycle.
+        """
+        is_later = self.target.on == "start" or (self.target.on != "gang" and self.target.object in self.pod.awaited)
+        return not is_later and self.target.arrival != UNKNOWN
+
+    @classmethod
+    def of(cls, pod: Attempt, target: ArrivalTarget, job: Job | None) -> Entry:
+        """Return the entry of a pod. One that lacks the webhook's annotations has the ID of its release."""
+        if job is not None and not pod.work:
+            pod = replace(pod, is_pool=not pod.index and (job.size if pod.is_template else job.completions) != 1)
+        participant = participant_of(
+            (pod.name, pod.uid),
+            (pod.job, pod.job_uid),
+            work=pod.work or (job.work if job else pod.job),
+            index=pod.index,
+            is_pool=pod.is_pool,
+            given=pod.chosen_id(target),
+        )
+        return cls(pod, target, participant)
+
+
+@dataclass(frozen=True, slots=True)
+class EntryGroup:
+    """A Job, or a pod without one, at one object. `entries` has its pods, the oldest first, and the Job's templates."""
+
+    job: Job | None
+    entries: Sequence[Entry]
+
+    @property
+    def pods(self) -> list[Entry]:
+        """The pods that exist, or have existed."""
+        return [entry for entry in self.entries if not entry.pod.is_template]
+
+    @property
+    def model(self) -> Entry:
+        """The entry that shows where and under which name the Job's other pods arrive."""
+        return next((entry for entry in reversed(self.entries) if not entry.pod.is_template), self.entries[0])
+
+    @property
+    def created_ms(self) -> int:
+        """The time of its creation."""
+        return (self.job and self.job.created_ms) or self.entries[0].pod.created_ms
+
+    @property
+    def arrives_on_completion(self) -> bool:
+        """True if its failures count as arrivals, too."""
+        if self.model.target.on != "completion":
+            return False
+        # A superseded pod arrives only on success. It need not be the newest: the Job that it fails stops the others.
+        return all(attempts[-1].target.on == "completion" for attempts in self.by_participant().values())
+
+    @property
+    def is_status_enough(self) -> bool:
+        """True if a success in the Job's status counts without its pod.
+
+        It does not if Konductor may have stopped that pod, or if Redis may have the pod's arrival under a name that
+        does not show its Job.
+        """
+        pod, _, participant = self.model
+        is_named = not participant.pool or (participant.pool == pod.job and len(pod.job) <= LONGEST_PREFIX)
+        return not pod.stops_on_loss and is_named
+
+    def by_participant(self) -> dict[str, list[Entry]]:
+        """Return the pods of each participant that has had one. Each pod of a non-indexed Job is one."""
+        groups = defaultdict(list)
+        for entry in self.pods:
+            groups[entry.pod.uid if entry.pod.is_pool else entry.pod.index].append(entry)
+        return groups
+
+    def without_pods(self, *, with_completed: bool) -> Iterator[Entry]:
+        """Yield a stand-in for each index of which no pod is known, or for the Job if it has no indexes and no pod."""
+        job, known, model = self.job, {entry.pod.index for entry in self.pods}, self.model
+        if job is None or not model.pod.index:
+            yield from () if known else (model,)
+        elif job.by_index:
+            left_out = job.kept if with_completed else job.kept + job.completed
+            yield from (e for e in self.entries if e.pod.index not in known and not is_within(e.pod.index, left_out))
+        else:
+            indexes = (index for index in job.indexes(with_completed=with_completed) if index not in known)
+            has_one_id = bool(model.pod.given) or model.target.arrival not in {"", UNKNOWN}
+            for index in islice(indexes, 1 if has_one_id else None):
+                yield Entry.of(self.stand_in(index=index), model.target, job)
+
+    def stand_in(self, index: str = "") -> Attempt:
+        """Return a template with the annotations of the Job's pods."""
+        pod = self.model.pod
+        blank = replace(pod, phase="", finished=False, stopped="", lost_lease=False, exit=Exit(), ended_ms=0, gone=True)
+        return replace(blank, name=pod.job, uid=pod.job_uid, index=index)
+
+    def failure(self, pod: Attempt, participant: Participant, lost: int) -> Failure:
+        """Return the report of a participant whose failure `pod` shows, and which leaves `lost` arrivals missing."""
+        job = self.job
+        has_logs = not pod.gone and not pod.is_template
+        failure = Failure(
+            id=participant.id,
+            name=participant.name,
+            reason=pod.why or "the pod has failed",
+            at_ms=pod.over_ms,
+            pod=pod.name if has_logs or job is None else "",
+            container=pod.exit.container,
+            exit_code=pod.exit.code,
+            is_superseded=pod.is_superseded,
+            has_tries_left=not pod.is_last_try,
+            waited_for=" ".join(pod.failed_waits(is_cut_short=bool(job and job.reason == "DeadlineExceeded"))),
+            locks=" ".join(pod.locks),
+            hold=pod.hold,
+            step=(pod.work or job.work) if job else (pod.given or pod.work),
+        )
+        if job is None:
+            if pod.is_gone_unstarted:
+                failure = replace(failure, reason=f"{pod.why or 'the pod was deleted'} before it started")
+            return replace(failure, is_pod_gone=pod.gone)
+        return replace(
+            failure,
+            reason=", ".join(filter(None, (pod.why, _ending(job, pod)))),
+            at_ms=job.ended_ms or pod.ended_ms or job.created_ms,
+            short_reason=pod.why if job.outcome == "Failed" and not pod.is_false_success else "",
+            lost=lost if pod.is_last_try else 0,
+            job=job.name,
+            job_state="deleted" if job.gone else "complete" if job.outcome == "Complete" else "",
+            is_managed=job.is_controlled,
+            job_time_ms=job.time_ms,
+            cron_job=job.cron_job,
+            scheduled=job.scheduled,
+        )
+
+
+def _ending(job: Job, pod: Attempt) -> str:
+    if pod.is_false_success:
+        return f"job/{job.name} counts that as a success"
+    if job.outcome == "Complete":
+        return f"job/{job.name} is complete without its arrival" + (f" ({job.reason})" if job.reason else "")
+    if job.outcome:
+        return f"job/{job.name} ended with {job.reason or 'a failure'}"
+    return f"job/{job.name} was deleted" if job.gone else f"job/{job.name} does not retry it"

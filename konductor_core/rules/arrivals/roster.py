@@ -1,0 +1,319 @@
+"""The roster of one barrier or wait group: who arrives, whose arrival is withdrawn, who is at work, and who has failed.
+
+`outcomes` decides about each participant. Where several Jobs or pods attempt the same work, the latest one counts. The
+controller and local runs write the roster to Redis.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from itertools import chain, islice
+from typing import TYPE_CHECKING, NamedTuple
+
+from konductor_core.flows.maintenance.upkeep import EXPECTED, Expected, Repeat
+from konductor_core.rules.arrivals.attempts import UNKNOWN
+from konductor_core.rules.arrivals.outcomes import (
+    Outcome,
+    fatal_waits,
+    first_failure,
+    has_ended,
+    is_job_superseded,
+    outcome_of,
+)
+from konductor_core.rules.arrivals.participants import Entry, EntryGroup
+from konductor_core.values.durations import SECOND
+from konductor_core.values.participants import Participant
+
+if TYPE_CHECKING:
+    from collections.abc import Container, Iterable, Mapping, Sequence
+
+    from konductor_core.rules.arrivals.attempts import ArrivalTarget, Attempt
+    from konductor_core.rules.arrivals.jobs import Job
+
+__all__ = ["Roster", "Times", "roster", "work_of"]
+
+
+class Times(NamedTuple):
+    """The present time, the start of the object's epoch, and its last opening or reset, in ms since 1970."""
+
+    now_ms: int = 0
+    epoch_ms: int = 0
+    cycle_ms: int = 0
+
+
+@dataclass(slots=True)
+class Roster:
+    """What Redis is told about one object.
+
+    The pods that are `done` arrive. So do the stand-ins `by_status`, listed by their Job's uid, for which no pod is
+    known. Pods that have `left` lose the arrival that they made themselves, and `repeats` withdraw that of an earlier
+    attempt. `expected` are the participants that are at work or have failed, by ID; `unlisted` more are at work.
+    """
+
+    done: list[Entry] = field(default_factory=list)
+    by_status: dict[str, list[Entry]] = field(default_factory=dict)
+    left: list[Entry] = field(default_factory=list)
+    repeats: dict[str, Repeat] = field(default_factory=dict)
+    expected: dict[str, Expected] = field(default_factory=dict)
+    unlisted: int = 0
+    is_gang_queued: bool = False
+    """True while a Job of a gang is suspended, as in Kueue's queue. The barrier's timeout rests meanwhile."""
+    began_ms: int = 0
+    """The creation of the oldest Job or pod of this epoch, or 0. It orders the runs of a keyed object."""
+
+
+def roster(
+    pods: Iterable[tuple[Attempt, ArrivalTarget]], jobs: Mapping[str, Job], times: Times, settled: Container[str] = ()
+) -> Roster:
+    """Return the roster of the pods at one object. `jobs` are by uid; `settled` ones are left out of `by_status`."""
+    entries = defaultdict(list)
+    for pod, target in sorted(pods, key=lambda pair: (pair[0].created_ms, pair[0].ended_ms)):
+        entries[pod.job_uid or pod.uid].append(Entry.of(pod, target, jobs.get(pod.job_uid)))
+    groups = [EntryGroup(jobs.get(uid), own) for uid, own in entries.items()]
+    groups.sort(key=lambda each: (each.created_ms, not (each.job or each.model.pod).gone))
+    parts = []
+    undone: set[str] = set()
+    for group in groups:
+        work = group.job.work if group.job else ""
+        # After an attempt without success, the merge needs the stand-ins of a settled Job too. Without them, that
+        # earlier attempt would withdraw the arrival of work that is done.
+        part = _Count(group, times, () if work in undone else settled).roster
+        if part.repeats:
+            undone.add(work)
+        parts.append(part)
+    whole = _merged(parts)
+    whole.by_status = {uid: stand_ins for uid, stand_ins in whole.by_status.items() if uid not in settled}
+    return whole
+
+
+def _merged(parts: Sequence[Roster]) -> Roster:
+    """Merge the rosters of single Jobs and pods, the oldest first. Work that a later one does again is not done."""
+    whole = Roster()
+
+    def stands(entry: Entry) -> bool:
+        repeat = whole.repeats.get(work_of(entry))
+        return repeat is None or repeat.created_ms < entry.pod.ended_ms
+
+    done_later: set[str] = set()
+    for part in reversed(parts):
+        part.done = list(filter(stands, part.done))
+        part.by_status = {uid: list(filter(stands, stand_ins)) for uid, stand_ins in part.by_status.items()}
+        for work in part.repeats.keys() - done_later:
+            whole.repeats.setdefault(work, part.repeats[work])
+        done_later.update(map(work_of, chain(part.done, *part.by_status.values())))
+    at_work = {work: each for part in parts for work, each in part.expected.items() if each.is_at_work}
+    for part in parts:
+        whole.done += (each for each in part.done if each.pod.phase != "Failed" or each.participant.id not in at_work)
+        whole.by_status |= part.by_status
+        whole.left += part.left
+        whole.expected |= part.expected
+        whole.unlisted += part.unlisted
+        whole.began_ms = whole.began_ms or part.began_ms
+        whole.is_gang_queued |= part.is_gang_queued
+    whole.expected |= at_work  # another attempt may still do the work at which one has failed
+    return whole
+
+
+def work_of(entry: Entry) -> str:
+    """Return the ID under which attempts do the same work."""
+    return entry.participant.pool or entry.participant.id
+
+
+class _Count:
+    """Makes the `roster` of one Job, or of one pod without a Job."""
+
+    def __init__(self, group: EntryGroup, times: Times, settled: Container[str]) -> None:
+        self.roster = Roster(began_ms=group.created_ms)
+        self._group, self._job, self._times = group, group.job, times
+        self._pods = [entry.pod for entry in group.pods]
+        self._is_superseded = self._job is not None and is_job_superseded(self._job, self._pods)
+        self._on_completion = group.arrives_on_completion and not self._is_superseded
+        self._has_ended = self._job is not None and has_ended(self._job, self._pods, times.now_ms)
+        self._is_unsettled = self._has_ended and group.model.pod.job_uid not in settled
+        self._began_in_cycle = group.created_ms >= times.cycle_ms // SECOND * SECOND
+        """If it did not, pods that are gone may have arrived in an earlier cycle."""
+        if self._job is not None and group.model.participant.pool:
+            self._count_non_indexed(self._job)
+        else:
+            self._count_participants()
+        if not self._is_in_epoch():
+            self.roster = Roster(done=self.roster.done, left=self.roster.left)
+        if self._job and group.model.target.on == "gang":
+            self.roster.is_gang_queued = self._job.is_suspended and self._job.is_active
+
+    @cached_property
+    def _fatal_waits(self) -> tuple[str, ...]:
+        return fatal_waits(self._pods or [self._group.model.pod])
+
+    @cached_property
+    def _pods_by_index(self) -> defaultdict[str, list[Attempt]]:
+        pods = defaultdict(list)
+        for pod in self._pods:
+            pods[pod.index].append(pod)
+        return pods
+
+    def _is_in_epoch(self) -> bool:
+        """Tell if it has not ended before the epoch began. Kubernetes has the start of that in seconds."""
+        job, epoch_ms = self._job, self._times.epoch_ms
+        if job is not None and job.is_deleted and job.created_ms < epoch_ms:
+            epoch_ms += SECOND
+        return not 0 < (job.ended_ms if job else self._group.model.pod.over_ms) < epoch_ms
+
+    def _outcome(self, entries: list[Entry]) -> Outcome:
+        """Decide about the participant of these pods, and note those of them that arrive or have left."""
+        pods = [entry.pod for entry in entries]
+        outcome = outcome_of(pods, self._job, pods[-1].index, self._times.now_ms)
+        if outcome is Outcome.SUCCEEDED:
+            best = max(reversed(entries), key=lambda entry: (entry.pod.has_succeeded, entry.pod.phase != "Failed"))
+            self.roster.done.append(best._replace(pod=replace(best.pod, phase="Succeeded")))
+            entries = [entry for entry in entries if entry is not best]
+        self.roster.left += [entry for entry in entries if entry.leaves and (entry.pod.is_over or entry.pod.stopped)]
+        return outcome
+
+    def _count_participants(self) -> None:
+        """Count a pod without a Job, a Job of one pod, or each index."""
+        job, roster = self._job, self.roster
+        running, failed = list[Entry](), list[Entry]()
+        for entries in self._group.by_participant().values():
+            outcome, last = self._outcome(entries), entries[-1]
+            is_over = all(entry.pod.is_over for entry in entries)
+            if outcome is Outcome.SUCCEEDED:
+                roster.expected[last.participant.id] = Expected(last.participant.id, is_listed=False)
+            elif outcome is Outcome.FAILED and self._on_completion and is_over:
+                roster.done.append(self._ended(last))
+            elif outcome is Outcome.FAILED and not self._on_completion:
+                is_end_known = last.pod.ended or last.pod.is_gone_unstarted
+                failed += [last] if job or (is_end_known and not last.pod.restarts) else []
+            elif job or not is_over:
+                running.append(last)
+        succeeded = len(roster.done)
+        for entry in islice(self._group.without_pods(with_completed=False), EXPECTED):
+            outcome = outcome_of((), job, entry.pod.index, self._times.now_ms)
+            if outcome is not Outcome.SUCCEEDED and not (self._on_completion and self._has_ended):
+                (running if outcome is Outcome.RUNNING or self._on_completion else failed).append(entry)
+        further = 0
+        if job and self._group.model.pod.index and not job.by_index and len(running) + len(failed) >= EXPECTED:
+            further = max(0, job.size - max(job.succeeded, succeeded) - len(running) - len(failed))
+        self._list_running(running, 0 if self._has_ended else further)
+        self._list_failed(failed, further if self._has_ended and not self._on_completion else 0)
+        if job and self._has_ended:
+            self._count_without_pods(job)
+
+    def _count_without_pods(self, job: Job) -> None:
+        """Count the participants of an ended Job of which no pod is known."""
+        group = self._group
+        is_trusted = group.is_status_enough or self._on_completion
+        if not group.model.is_by_controller or (is_trusted and not self._is_unsettled):
+            return
+        arrivals = []
+        for entry in group.without_pods(with_completed=True):
+            is_counted = job.counts((), entry.pod.index)
+            if is_trusted and (self._began_in_cycle if is_counted else self._on_completion):
+                arrivals.append(self._ended(entry))
+            elif is_counted and self._began_in_cycle and len(self.roster.expected) < EXPECTED:
+                self._list_unconfirmed(entry.participant, 1, 1)
+        if is_trusted:
+            self.roster.by_status[job.uid] = arrivals
+
+    def _count_non_indexed(self, job: Job) -> None:
+        """Count a Job whose pods cannot be told apart. It is one participant that owes several arrivals."""
+        roster, group = self.roster, self._group
+        model, pods = group.model, group.pods
+        others = [entry for entry in pods if self._outcome([entry]) is not Outcome.SUCCEEDED]
+        active = [entry for entry in others if not entry.pod.is_over]
+        false = sum(pod.is_false_success and (pod.finished or job.counts([pod], "")) for pod in self._pods)
+        succeeded = max(job.succeeded - false, len(roster.done))
+        participant = Participant(model.participant.pool, job.name, job.uid)
+        roster.expected[participant.id] = Expected(participant.id, is_listed=False)
+        if len(roster.done) < job.size and (succeeded < job.size or not self._has_ended):
+            self._note_repeat(model, participant)
+        if not self._has_ended or (active and (self._on_completion or succeeded == job.size)):
+            self._list_running(active, max(0, job.size - succeeded - len(active)), repeats=False)
+            return
+        owed = job.size - succeeded
+        if owed > 0 and not self._on_completion:
+            causes = [entry for entry in others if entry.pod.is_superseded == self._is_superseded]
+            cause = min(causes or others or [model], key=_causes_first).pod
+            self._list_failure(cause if others else group.stand_in(), participant, owed, job.size)
+        due = max(job.size, succeeded) if self._on_completion else succeeded
+        if due <= len(roster.done) or not model.is_by_controller or not self._began_in_cycle:
+            return
+        if not (group.is_status_enough or self._on_completion):
+            if owed <= 0:
+                self._list_unconfirmed(participant, due - len(roster.done), due)
+        elif self._is_unsettled:
+            pod = self._ended(model._replace(pod=group.stand_in())).pod
+            numbered = (f"{job.uid}/{number}" for number in range(due))
+            participants = (Participant(each, job.name, f"{job.uid}/status", participant.id) for each in numbered)
+            roster.by_status[job.uid] = [Entry(pod, model.target, each) for each in participants]
+
+    def _ended(self, entry: Entry) -> Entry:
+        """Return the entry of a participant that arrives when its Job ends, whatever its pods have done."""
+        ended_ms = (self._job and self._job.ended_ms) or entry.pod.ended_ms
+        if self._job and self._job.is_deleted and entry.pod.is_template:
+            # A deletion is dated when it is noticed, which may be after the next attempt's creation.
+            ended_ms = 0
+        return entry._replace(pod=replace(entry.pod, phase="Failed", ended_ms=ended_ms))
+
+    def _note_repeat(self, entry: Entry, participant: Participant) -> None:
+        """Note an attempt that has not succeeded, unless another pod of the same Job has done its work."""
+        if entry.withdraws_earlier and participant.id not in self.roster.repeats:
+            self.roster.repeats[participant.id] = Repeat(participant.id, participant.uid, self._group.created_ms)
+
+    def _list_running(self, entries: list[Entry], further: int, *, repeats: bool = True) -> None:
+        self.roster.unlisted += further + sum(entry.target.arrival == UNKNOWN for entry in entries)
+        succeeded = {entry.participant.id for entry in self.roster.done if entry.pod.phase == "Succeeded"}
+        for entry in entries:
+            participant, is_listed = entry.participant, entry.target.arrival != UNKNOWN
+            if participant.id not in succeeded:
+                self.roster.expected[participant.id] = Expected(participant.id, participant.name, is_listed=is_listed)
+                if repeats:
+                    self._note_repeat(entry, participant)
+
+    def _list_failed(self, entries: list[Entry], further: int) -> None:
+        entries = sorted(
+            (each for each in entries if each.participant.id not in self.roster.expected), key=_causes_first
+        )
+        further += len(entries[EXPECTED:])
+        for entry in entries[:EXPECTED]:
+            if entry.participant.id not in self.roster.expected:
+                self._note_repeat(entry, entry.participant)
+                self._list_failure(entry.pod, entry.participant, 1 + further, 1 + further)
+                further = 0
+
+    def _list_failure(self, pod: Attempt, participant: Participant, lost: int, owes: int) -> None:
+        """List a failure. What a complete Job has left undone is none if the object has opened without it."""
+        job = self._job
+        if job is None or job.outcome != "Complete" or self._began_in_cycle or pod.is_false_success:
+            failure = self._group.failure(self._cause_of(pod), participant, lost)
+            if self._is_superseded:
+                failure = replace(failure, is_superseded=True)
+            owes, is_final = (owes, not job.is_controlled) if job else (0, True)
+            if failure.has_tries_left:  # the next try may still bring its arrivals
+                owes, is_final = 0, False
+            self.roster.expected[participant.id] = Expected(
+                participant.id, participant.name, failure, owes, is_final, fatal_waits=self._fatal_waits
+            )
+
+    def _cause_of(self, last: Attempt) -> Attempt:
+        """Return the pod whose end explains the failure of the participant that has had this `last` pod."""
+        job = self._job
+        if job is None or self._is_superseded or not (job.outcome == "Failed" or job.has_failed(last.index)):
+            return last  # something other than its failures has ended it
+        return first_failure(self._pods_by_index[last.index]) or last
+
+    def _list_unconfirmed(self, participant: Participant, lost: int, owes: int) -> None:
+        """List work that the Job counts as done, and whose pods nobody has seen. It fails no object."""
+        failure = self._group.failure(self._group.stand_in(), participant, lost)
+        reason = f"job/{failure.job} counts it as done, but its pod is gone and no controller saw how it ended"
+        self.roster.expected[participant.id] = Expected(
+            participant.id, participant.name, replace(failure, reason=reason), owes, is_final=False
+        )
+
+
+def _causes_first(entry: Entry) -> tuple[bool, bool, bool]:
+    """Sort superseded pods and those whose own work has failed before other failed pods, and those before the rest."""
+    pod = entry.pod
+    return not (pod.is_superseded or first_failure([pod])), not pod.finished, not pod.why

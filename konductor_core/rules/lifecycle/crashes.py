@@ -1,0 +1,45 @@
+"""The two facts on which the `start-timeout` of a pod with `early-release: ready` depends. Does no I/O.
+
+A crash before the pod's first readiness starts the timeout. A container that runs postpones the pod's deletion,
+because it may be in the middle of a migration.
+"""
+
+from konductor_core.pods.plan import is_sidecar
+from konductor_core.rules.arrivals.attempts import Exit
+from konductor_core.values.kube_objects import KubePod
+from konductor_core.values.shapes import mapping
+
+__all__ = ["crash_before_readiness", "working_containers"]
+
+
+def crash_before_readiness(pod: KubePod) -> str:
+    """Describe a container that has crashed and is not ready. Return "" if no crash counts."""
+    sidecars, working = _sidecar_names(pod), working_containers(pod)
+    statuses = [*pod.app_statuses, *(status for status in pod.init_statuses if status["name"] in sidecars)]
+    unready = [status for status in statuses if not status.get("ready")]
+    for status in unready:
+        # It may crash only because another container has not migrated yet, and needs time for a retry after that.
+        if working - {status["name"]}:
+            continue
+        present_end = mapping(status, "state").get("terminated")
+        may_complete = status["name"] not in sidecars and pod.spec.get("restartPolicy", "Always") != "Always"
+        if present_end and not present_end["exitCode"] and may_complete:
+            continue
+        if end := present_end or mapping(status, "lastState").get("terminated"):
+            return Exit(status["name"], end["exitCode"], end.get("reason", "")).description
+        if status.get("restartCount"):
+            return f"container {status['name']} has restarted"
+    return ""
+
+
+def working_containers(pod: KubePod) -> set[str]:
+    """Return the names of the ordinary init containers and unready app containers that run, also after a crash."""
+    # A native sidecar runs for as long as its pod, so its run says nothing about progress.
+    sidecars = _sidecar_names(pod)
+    ordinary_init = [status for status in pod.init_statuses if status["name"] not in sidecars]
+    unready_apps = [status for status in pod.app_statuses if not status.get("ready")]
+    return {status["name"] for status in (*ordinary_init, *unready_apps) if "running" in mapping(status, "state")}
+
+
+def _sidecar_names(pod: KubePod) -> set[str]:
+    return {container["name"] for container in pod.init_containers if is_sidecar(container)}

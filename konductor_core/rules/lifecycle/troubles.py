@@ -1,0 +1,98 @@
+"""Finds the pods behind a Job, a workload or a Service, and says what is wrong with each. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final, get_args
+
+from konductor_core.rules.arrivals.attempts import Exit, exit_of
+from konductor_core.rules.lifecycle.pods import Pod, owners_of
+from konductor_core.values.awaited_pods import AwaitedPod, Trouble
+from konductor_core.values.kube_objects import KubeObject, KubePod
+from konductor_core.values.shapes import mapping
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from konductor_core.values.identity import ObjectRef
+    from konductor_core.values.shapes import Json
+
+__all__ = ["NamespacePods"]
+
+_SET_UP_FAILURES: Final = frozenset({"FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"})
+"""Reasons of Events. The status of such a pod says only ContainerCreating, also if a mounted Secret is missing."""
+_PROBE_FAILURE: Final = "Unhealthy"
+MOST_PODS: Final = 20
+"""Of one target. A diagnosis compares these pods for each waiter, and shows one."""
+
+
+class NamespacePods:
+    """The pods, Services and warning Events of one namespace, as the API lists them."""
+
+    def __init__(self, pods: Iterable[Json], services: Iterable[Json], events: Iterable[Json]) -> None:
+        present = [pod for pod in map(KubePod, pods) if not pod.is_deleting and pod.phase != "Succeeded"]
+        self._pods = sorted(present, key=lambda pod: (-pod.created_ms, pod.name))
+        self._by_id: defaultdict[str, list[KubePod]] = defaultdict(list)
+        for pod in self._pods:
+            workloads = () if pod.has_ended else owners_of(pod)
+            for name in (f"pod/{pod.name}", f"job/{pod.controlling_job.name}", *workloads):
+                self._by_id[name].append(pod)
+        self._services = {service.name: service for service in map(KubeObject, services)}
+        self._warnings: dict[str, Json] = {}
+        for event in sorted(events, key=lambda event: event.get("lastTimestamp") or ""):
+            if event.get("reason") in {*_SET_UP_FAILURES, _PROBE_FAILURE}:
+                self._warnings[mapping(event, "involvedObject").get("uid", "")] = event
+
+    def behind(self, target: ObjectRef) -> tuple[AwaitedPod, ...]:
+        """Return the pods of a target that are not ready: the most telling first, and of those the newest."""
+        pods = self._by_id.get(target.id, [])
+        service = self._services.get(target.name) if target.kind == "Service" else None
+        if service:
+            pods = [pod for pod in self._pods if service.selects(pod.labels) and not pod.has_ended]
+        if service and not pods and (selector := mapping(service.spec, "selector")):
+            labels = ",".join(f"{name}={value}" for name, value in selector.items())
+            return (AwaitedPod("", "missing", f"no pod has the labels {labels}"),)
+        # A pod that has failed matters only until it is replaced.
+        pods = [pod for pod in pods if not pod.has_ended] or pods
+        troubled = [_diagnose(pod, self._warnings.get(pod.uid, {})) for pod in pods if not pod.condition("Ready")]
+        troubled.sort(key=lambda pod: get_args(Trouble).index(pod.trouble))
+        return tuple(pod._replace(text=f"pod {pod.name} {pod.text}") for pod in troubled[:MOST_PODS])
+
+
+def _diagnose(body: KubePod, warning: Json) -> AwaitedPod:
+    """Return the trouble of a pod that is not ready. Its text lacks the subject."""
+    if body.has_ended:
+        end = exit_of(body)
+        why = body.status.get("message") or end.description or body.status.get("reason") or "no reason is recorded"
+        return AwaitedPod(body.name, "failed", f"has failed: {why}", end.container)
+    if crash := _crash(body):
+        return crash
+    pod = Pod.of(body.body)
+    if pod.gates:
+        return AwaitedPod(body.name, "gated", f"waits behind the scheduling gate {', '.join(pod.gates)}")
+    if pod.unschedulable:
+        return AwaitedPod(body.name, "stuck", f"cannot be scheduled: {pod.unschedulable}")
+    obstacle = pod.containers.reason
+    if not obstacle and not pod.containers.has_sandbox and warning.get("reason") in _SET_UP_FAILURES:
+        obstacle = warning.get("message", "")
+    if obstacle:
+        return AwaitedPod(body.name, "stuck", f"cannot start: {obstacle}")
+    text = "runs, but is not ready" if pod.containers.app_runs else "is starting"
+    if warning.get("reason") == _PROBE_FAILURE:
+        text += f": {warning.get('message', '').strip()}"
+    return AwaitedPod(body.name, "unready", text)
+
+
+def _crash(pod: KubePod) -> AwaitedPod | None:
+    """Return the first container that has exited, and has not become ready since."""
+    for status in (*pod.init_statuses, *pod.app_statuses):
+        state = mapping(status, "state")
+        end = state.get("terminated") or mapping(status, "lastState").get("terminated")
+        waits_for_more = mapping(state, "waiting").get("reason", "CrashLoopBackOff") != "CrashLoopBackOff"
+        if not end or status.get("ready") or waits_for_more:
+            continue
+        must_keep_running = status in pod.app_statuses and pod.spec.get("restartPolicy", "Always") == "Always"
+        if end["exitCode"] or must_keep_running:
+            how = Exit(status["name"], end["exitCode"], end.get("reason", "")).description
+            return AwaitedPod(pod.name, "crashing", f"has crashed: {how}", status["name"], "running" in state)
+    return None

@@ -1,0 +1,101 @@
+"""Finds the scheduled Job whose work another Job of the same CronJob repeats. Pure."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from konductor_core.errors import InvalidInput
+from konductor_core.pods.variables import Variables
+from konductor_core.rules.schedules import (
+    SCHEDULED,
+    cron_job_of,
+    first_created,
+    in_zone,
+    is_by_hand,
+    job_name,
+    scheduled_time,
+    work_of,
+)
+from konductor_core.values.cron import Schedule
+from konductor_core.values.shapes import mapping
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from konductor_core.values.shapes import Json
+
+__all__ = ["repeated_work", "time_and_work"]
+
+
+def time_and_work(job: Json, pod: Json, cron_job: Json | None, jobs: Iterable[Json]) -> tuple[datetime | str, str]:
+    """Return the scheduled time of a Job, or why it has none, and the name that all its attempts share.
+
+    `job`, `pod` and `jobs` are metadata. The other `jobs` matter only if the Job lacks the annotation `SCHEDULED`.
+    """
+    zoned_by = cron_job if is_by_hand(job) else None  # a scheduled Job keeps the zone of its creation
+    scheduled = scheduled_time(job, zoned_by)
+    if cron_job is None or isinstance(scheduled, str):
+        return scheduled, work_of(job, zoned_by)
+    if SCHEDULED in mapping(job, "annotations"):
+        return scheduled, scheduled_work(cron_job, scheduled)
+    return scheduled, repeated_work(pod, scheduled, cron_job, jobs)
+
+
+def repeated_work(pod: Json, created: datetime, cron_job: Json, jobs: Iterable[Json]) -> str:
+    """Return the name of the CronJob's latest Job in the run of a Job that was `created` by hand.
+
+    `pod` is the metadata of one of its pods, `jobs` that of the namespace's Jobs. Without an earlier Job in the run,
+    it does the work that the schedule has last or next in that run.
+    """
+    name = cron_job["metadata"]["name"]
+    known = [
+        scheduled_time(each, cron_job)
+        for each in jobs
+        if cron_job_of(each) == name
+        and SCHEDULED in mapping(each, "annotations")
+        and (first_created(each) or created) <= created
+    ]
+    before, after = _due(cron_job, created, step=-1), _due(cron_job, created, step=1)
+    if last := mapping(cron_job, "status").get("lastScheduleTime"):
+        moment = datetime.fromisoformat(last)
+        known += [in_zone(moment, cron_job)] if moment <= created else before  # it has scheduled more since
+    latest = sorted((each for each in known if isinstance(each, datetime)), reverse=True)
+    run = _annotations_at(pod, created)
+    found = (scheduled_work(cron_job, at) for at in (*latest, *before, *after) if _annotations_at(pod, at) == run)
+    return next(found, f"{name}-by-hand")
+
+
+def scheduled_work(cron_job: Json, scheduled: datetime) -> str:
+    """Return the name of the work that a CronJob has at a time.
+
+    When the clocks go back, Kubernetes starts a Job for 02:30 twice. Both do the same work, unless the schedule has
+    every hour.
+    """
+    local = in_zone(scheduled.astimezone(UTC), cron_job)
+    schedule = _schedule(cron_job)
+    if isinstance(local, datetime) and schedule is not None and len(schedule.fields.hours) < 24:
+        scheduled = local.replace(fold=0)
+    return job_name(cron_job["metadata"]["name"], scheduled)
+
+
+def _schedule(cron_job: Json) -> Schedule | None:
+    """Return the schedule of a CronJob; None for one without fixed times, such as `@every 1h`."""
+    spec = cron_job["spec"]
+    with suppress(ValueError, LookupError, OSError):
+        return Schedule.parse(str(spec.get("schedule", "")).strip(), spec.get("timeZone") or "")
+    return None
+
+
+def _due(cron_job: Json, moment: datetime, *, step: int) -> list[datetime]:
+    """Return the next time of the schedule, or with a `step` of -1 the last one, in the zone of `moment`."""
+    schedule = _schedule(cron_job)
+    start = next(schedule.starts(moment, step=step), None) if schedule else None
+    return [start.astimezone(moment.tzinfo)] if start else []
+
+
+def _annotations_at(pod: Json, scheduled: datetime) -> dict[str, str] | None:
+    with suppress(InvalidInput):  # the injection refuses the pod
+        return Variables(mapping(pod, "labels"), mapping(pod, "annotations"), scheduled).replaced()
+    return None
