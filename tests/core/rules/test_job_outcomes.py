@@ -41,6 +41,15 @@ def test_an_outcome_is_needed_if_it_counts_or_is_the_last_to_void_one(runs, wait
     assert needed_outcomes(attempts, lambda outcome: waiters.get(outcome.job.uid, [])) == set(needed)
 
 
+@pytest.mark.parametrize("repeat_name, needed", [("tick-1", "1"), ("tick-1-again", "01")])
+def test_a_void_outcome_stays_if_the_repeat_of_its_cron_job_has_another_name(repeat_name, needed):
+    attempts = [
+        Outcome.of(stored(number, job=name, work="tick-1/", cronJob="tick"), "v1")
+        for number, name in enumerate(["tick-1", repeat_name])
+    ]
+    assert needed_outcomes(attempts, lambda _: ["v1"]) == set(needed)
+
+
 @pytest.mark.parametrize("cron_job, is_deleted, dropped", [("tick", True, 2), ("tick", False, 0), ("", True, 0)])
 def test_only_the_oldest_deleted_jobs_of_a_cron_job_are_dropped(cron_job, is_deleted, dropped):
     numbers = range(KEPT_OF_CRON_JOB + 2)
