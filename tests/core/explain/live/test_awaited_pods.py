@@ -92,6 +92,22 @@ def test_each_kind_leads_to_its_broken_pod_and_to_no_other(unmet, owner):
     assert "job/fine" not in cause.remedies[1].text
 
 
+@pytest.mark.parametrize(
+    "kind, correction", [("Job", "replace its Job with a corrected one"), ("Deployment", "correct its manifest")]
+)
+@pytest.mark.parametrize(
+    "container, repair",
+    [
+        (NO_IMAGE, "provide what pod p lacks"),
+        (RUNS | {"lastState": exited(3)}, "remove the cause of the crash of pod p"),
+    ],
+    ids=["stuck", "crashing"],
+)
+def test_the_advice_is_to_replace_a_job_and_to_correct_a_workload(kind, correction, container, repair):
+    (cause,) = overview(snapshot({"w": pending(kind, "db")}, [pod("p", f"{kind}/db", container=container)])).causes
+    assert f"{repair}, or {correction}" in [remedy.text for remedy in cause.remedies]
+
+
 def test_all_ways_to_wait_for_one_pod_are_one_cause():
     waits = {"a": pending("Service", "db"), "b": pending("StatefulSet", "db")}
     statuses = (gate("g", check("StatefulSet", "db", "Ready")),)
