@@ -4,6 +4,7 @@ import asyncio
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import fakeredis
 import pytest
@@ -12,7 +13,7 @@ from konductor_core import AsyncKonductor, Konductor, Unavailable, WaitTimeout
 from konductor_core.storage import acl, keys
 from konductor_core.values.identity import Kind
 from tests.support.proxy import Proxy
-from tests.support.servers import PATIENCE, until
+from tests.support.servers import PATIENCE, full_of_threads, until
 from tests.support.waiters import NAMESPACE, Tasks, Threads, all_share, await_listening, both
 
 __all__ = ["all_share"]
@@ -196,6 +197,25 @@ def test_a_client_without_a_connection_for_waits_warns_once_and_polls(server, k,
         held.release()
         crowd.finish()
     assert caplog.text.count("poll every 2 s") == 1
+
+
+@pytest.mark.usefixtures("all_share")
+def test_a_client_that_can_start_no_thread_warns_once_and_polls(k, caplog):
+    held = k.mutex("m").lock()
+
+    def release_after_the_warning():
+        try:
+            until(lambda: "no thread can start" in caplog.text, "it warns")
+        finally:
+            held.release()
+
+    with ThreadPoolExecutor(1) as threads:
+        released = threads.submit(release_after_the_warning)
+        with full_of_threads():
+            lease = k.mutex("m").lock(holder="waiter", renew=False)
+        lease.release()
+        released.result()
+    assert caplog.text.count("poll every 2 s meanwhile: no thread can start") == 1
 
 
 @both
