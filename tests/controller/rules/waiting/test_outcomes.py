@@ -1,17 +1,31 @@
 """Stored outcomes: for whom they count, what voids them, what they cost, and when they go."""
 
+import asyncio
 from collections import Counter
+from unittest.mock import Mock
 
 import pytest
 
+from konductor_core.controller.pods.waiting.wait_for.jobs import KnownJobs
 from konductor_core.controller.pods.waiting.wait_for.needless_records import KEPT_RUNS
 from konductor_core.controller.watches import reflector
+from konductor_core.controller.watches.view import GateSubject, Table
 from konductor_core.kube_client import Forbidden
 from konductor_core.pods.annotations import CONTROLLER, STOPPED, SUPERSEDED
 from konductor_core.values.identity import ObjectRef
 from tests.controller.rules.gated import is_gated
 from tests.controller.rules.replica import Replica, _without_sockets
-from tests.controller.rules.waiting.revisions import SOON, WORKLOADS, create, now, outcomes, owned_by, records, revision
+from tests.controller.rules.waiting.revisions import (
+    MIGRATE,
+    SOON,
+    WORKLOADS,
+    create,
+    now,
+    outcomes,
+    owned_by,
+    records,
+    revision,
+)
 from tests.controller.rules.waiting.shop import GATED, database, job, restart_controller, set_job, starts
 from tests.controller.rules.world import merged
 
@@ -224,3 +238,31 @@ async def test_an_unreadable_record_stops_neither_a_pod_nor_the_clean_up(world, 
     assert await starts(world, "p", revision(world, "Job", 1), run="v2")
     await world.wait(LONG)
     assert outcomes(world) == [("x", "Complete")]
+
+
+@pytest.mark.parametrize(
+    "steps, kept",
+    [
+        pytest.param(["read begins", "read: Complete", "watch: Running"], "Complete", id="the watch lags"),
+        pytest.param(["read begins", "watch: Complete", "read: Running"], "Complete", id="the read lags"),
+        pytest.param(["read begins", "watch: Running", "read: Complete"], "Complete", id="the read is ahead"),
+        pytest.param(["read begins", "read: Running", "watch: Complete"], "Complete", id="the watch is ahead"),
+        pytest.param(["watch: Complete", "read begins", "read: Running"], "Running", id="etcd was restored"),
+    ],
+)
+async def test_an_older_report_of_a_job_wins_only_in_a_read_that_began_after_the_newer_one(world, steps, kept):
+    reports = {}
+    for state in ("Running", "Complete"):
+        set_job(world, state)
+        reports[state] = GateSubject.of("Job", world.api.objects[MIGRATE])
+    jobs = KnownJobs(world.view, world.api, Mock(), Table())
+    for step in steps:
+        source, _, state = step.partition(": ")
+        if source == "read begins":
+            began = asyncio.get_running_loop().time()
+        elif source == "read":
+            jobs.note(reports[state].job, began)
+        else:
+            world.view.workloads.put(MIGRATE, reports[state])
+        await world.wait(1)
+    assert [entry.job for entry in await jobs.matching(MIGRATE)] == [reports[kept].job.known]
